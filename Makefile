@@ -13,9 +13,11 @@ SETUP := bash toolchain/setup.sh
 # Tests whose programs cannot be installed are reported as not run.
 EXAMPLES := for step in node api browser; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
 
-# Stacks are tested side by side, the longest tests first. Interrupted after two hours, like by Ctrl-C, so that stacks are removed.
+# Stacks are tested side by side, the longest tests first; a test whose drill could not tell is repeated alone. Interrupted after two
+# hours, like by Ctrl-C, so that stacks are removed.
 LIVE := timeout --foreground --signal=INT --kill-after=300 2h pytest -q -n 3 --dist loadscope --no-loadscope-reorder \
-	--ignore tests/live/test_engine_restart.py --durations 25 tests/drills/test_controls.py tests/drills tests/live
+	-rR --reruns 2 --only-rerun '^NoAnswer: ' --ignore tests/live/test_engine_restart.py --durations 25 \
+	tests/drills/test_controls.py tests/drills tests/live
 
 .PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify test test-full soak bench lint docs
 

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.turns import take_turn
+
 TESTS = Path(__file__).resolve().parent
 LIVE = (TESTS / "live", TESTS / "drills")
 STACK_NOTES = "t-*.note.json"
@@ -17,6 +19,7 @@ TLS_MODE = "TEST_TLS"
 """Environment variable with the encryption of throw-away stacks whose test does not set it."""
 FIGURE = "figure"
 """Key of a measured figure among a test's properties; shown at the end of a run, also of one with several workers."""
+TURN = pytest.StashKey[int]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -50,6 +53,23 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     full_only = [item for item in items if item.get_closest_marker("full") is not None]
     config.hook.pytest_deselected(items=full_only)
     items[:] = [item for item in items if item not in set(full_only)]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """A repeated test is alone on the machine, also while its stack is made."""
+    if is_live(item):
+        item.stash[TURN] = take_turn(alone=getattr(item, "execution_count", 1) > 1)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
+    try:
+        yield
+    finally:
+        if TURN in item.stash:
+            os.close(item.stash[TURN])
+            del item.stash[TURN]
 
 
 @pytest.hookimpl(wrapper=True)

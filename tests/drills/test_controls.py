@@ -35,8 +35,9 @@ QUICK: tuple[Topology, ...] = ("standalone", "cluster")
 """Where `make test` runs the drills on an intact stack, too; `make test-full` does so on all topologies."""
 STOP_PRIMARY = DrillRequest(find("stop-primary"), Path(), check_roles=False)
 """The drill whose history is judged again."""
-WITHOUT_UP = ("--no-up",)
-"""Another `pulumi up` would be one more thing that meets the seeded fault."""
+OPTIONS = ("--no-up", "--rate", "200")
+"""Another `pulumi up` would be one more thing that meets the seeded fault. Clients that are late prove nothing, so they ask less:
+other tests run on the same processors."""
 ShowRow = Callable[[Row], None]
 
 
@@ -97,14 +98,14 @@ class Controls:
         self, seeded_stack: SeededStack, drill: str, tmp_path: Path, show_row: ShowRow
     ) -> None:
         seeded_stack.restore()
-        result = run_drill(seeded_stack.stack, drill, tmp_path, *WITHOUT_UP)
+        result = run_drill(seeded_stack.stack, drill, tmp_path, *OPTIONS).answered()
         journal = journal_of(result, tmp_path)
         show_row(Row(self.topology, "nothing", drill, journal.summary, result.code == ExitCode.OK, result.seconds))
         assert result.code == ExitCode.OK and journal.result == "met", result.told()
 
     def test_the_seeded_fault_is_caught(self, intact: SeededStack, control: Control, tmp_path: Path, show_row: ShowRow) -> None:
         intact.undo = seed(intact.access, control.steps)
-        result = run_drill(intact.stack, control.drill, tmp_path, *WITHOUT_UP)
+        result = run_drill(intact.stack, control.drill, tmp_path, *OPTIONS).answered()
         found = answers(journal_of(result, tmp_path)) if (tmp_path / "journal.json").exists() else None
         caught, by = judge(control, result.code, result.text, found)
         show_row(Row(self.topology, control.seeded, control.drill, by, caught, result.seconds))
@@ -133,10 +134,10 @@ class TestCluster(Controls):
         seeded_stack.restore()
         for _ in range(PASSED_TRIES):
             folder = tmp_path_factory.mktemp("passed")
-            result = run_drill(seeded_stack.stack, "stop-primary", folder, *WITHOUT_UP)
+            result = run_drill(seeded_stack.stack, "stop-primary", folder, *OPTIONS)
             if result.code == ExitCode.OK:
                 break
-        assert result.code == ExitCode.OK, result.told()
+        result.ok()
         return journal_of(result, folder), folder / "history.jsonl"
 
     def test_a_true_history_passes_again(

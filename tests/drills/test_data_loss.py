@@ -61,7 +61,7 @@ class DataLoss:
             result.failed(ExitCode.INVALID).says(refused)
             return
         journal = journal_of(result, tmp_path)
-        assert result.code == ExitCode.OK, result.told()
+        result.ok()
         found = answers(journal)
         assert found["check before-cut"][0] is Verdict.TRUE
         assert found["check lost"][0] is Verdict.FALSE, "else nothing was lost at all, and nothing brought back"

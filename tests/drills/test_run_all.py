@@ -15,7 +15,6 @@ from tests.live.harness import ROOT, Stack, throw_away_stack
 from topologies.drills.definition import catalogue
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import Journal
-from topologies.errors import ExitCode
 from topologies.stack.inventory import Topology
 
 UP_SECONDS = 60
@@ -64,7 +63,7 @@ class EveryDrill:
             return
         journal = journal_of(result, tmp_path)
         record_property(FIGURE, f"{stack.name}: {drill_name}: {journal.result}; {figures(journal)}")
-        assert result.code == ExitCode.OK, journal.summary
+        result.ok()
         assert len(journal.repetitions) == repeat
         assert proven(journal) == []
 

@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from tests.drills.drilling import drill, heal, run_drill
+from tests.drills.drilling import DRILL_SECONDS, drill, heal, run_drill
 from tests.live.harness import ROOT, Result, Stack, engine, throw_away_stack
 from tests.waiting import wait_until
 from topologies.drills import lock
@@ -203,7 +203,8 @@ def test_a_second_drill_is_refused_while_one_runs_also_from_another_machine(stac
             f"a drill runs on stack {stack.name} already", "crash-replica", f"process {first.pid}", "drill.py heal"
         )
         third.result().failed(ExitCode.BUSY).says("crash-replica")
-        assert first.wait(180) == ExitCode.OK, told.read_text()
+        # On a busy machine, the drill cannot tell whether that was fast enough.
+        assert first.wait(DRILL_SECONDS) in (ExitCode.OK, ExitCode.UNKNOWN), told.read_text()
     for name in ("second", "third"):
         assert not list((tmp_path / name).glob("**/journal.json"))
 

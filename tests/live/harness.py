@@ -26,7 +26,7 @@ from tests.conftest import TLS_MODE
 from tests.waiting import wait_until
 from topologies.backup.run_job import LABEL as BACKUP
 from topologies.backup.run_job import archive_volume, home_volume, repository_volume
-from topologies.errors import InvalidInput, ToolkitError
+from topologies.errors import ExitCode, InvalidInput, ToolkitError
 from topologies.health.observation import observe
 from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
@@ -52,6 +52,10 @@ FAILURES = pytest.StashKey[int]()
 TAIL_CHARACTERS = 6000
 
 
+class NoAnswer(AssertionError):
+    """A drill that could not tell. It is neither passed nor wrong: `make test` repeats the test, alone on the machine."""
+
+
 @dataclass(frozen=True)
 class Result:
     """A command that has ended. `code` is its exit status, `seconds` how long it took."""
@@ -72,8 +76,14 @@ class Result:
         shown = reason[-TAIL_CHARACTERS:] or self.text[-TAIL_CHARACTERS:]
         return f"`{self.command}` ended with {self.code} after {self.seconds:.1f} s:\n{shown}\n{self.errors[-TAIL_CHARACTERS:]}"
 
+    def answered(self) -> "Result":
+        """Whatever it found, it was able to tell."""
+        if self.code == ExitCode.UNKNOWN:
+            raise NoAnswer(self.told())
+        return self
+
     def ok(self) -> "Result":
-        assert self.code == 0, self.told()
+        assert self.answered().code == ExitCode.OK, self.told()
         return self
 
     def failed(self, code: int | None = None) -> "Result":

@@ -96,7 +96,8 @@ def test_reading_a_large_element_leaves_no_memory_in_use(one: ScratchServer) -> 
     for number in range(3):
         to.hset(f"h{number}", mapping={"large": b"x" * (10 << 20), "small": b"x"})
     digest(one)
-    assert to.info("memory")["used_memory_lua"] < 2 << 20
+    # Each script leaves up to 1 MiB, which the next ones free; without that it is 10 MiB and more.
+    assert to.info("memory")["used_memory_lua"] < 5 << 20
 
 
 def test_when_memory_runs_out_the_kernel_ends_a_scratch_server_and_no_node(one: ScratchServer) -> None:

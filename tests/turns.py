@@ -1,0 +1,21 @@
+"""Turns on the machine: live tests run side by side, but one that is repeated for want of a free processor has it to itself."""
+
+import fcntl
+import os
+from pathlib import Path
+
+TESTS = Path(__file__).resolve().parent
+ENTRANCE, MACHINE = TESTS / "live", TESTS
+"""What is locked. Everybody passes the entrance first, so that nobody overtakes a test that waits to be alone."""
+
+
+def take_turn(alone: bool) -> int:
+    """Wait for a turn, which lasts until the file descriptor that is returned is closed."""
+    entrance = os.open(ENTRANCE, os.O_RDONLY)
+    try:
+        fcntl.flock(entrance, fcntl.LOCK_EX)
+        turn = os.open(MACHINE, os.O_RDONLY)
+        fcntl.flock(turn, fcntl.LOCK_EX if alone else fcntl.LOCK_SH)
+        return turn
+    finally:
+        os.close(entrance)
