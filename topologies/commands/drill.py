@@ -45,7 +45,7 @@ SeedOption = Annotated[int | None, typer.Option(min=0, help="Repeats the random 
 RateOption = Annotated[
     float, typer.Option(min=0, help="Requests per second of all clients together; 0: as fast as answers come.")
 ]
-ClientsOption = Annotated[int, typer.Option(min=1, max=500, help="Concurrent clients.")]
+ClientsOption = Annotated[int, typer.Option(min=1, max=500, help="Concurrent clients; each shard gets at least one.")]
 ModeOption = Annotated[Literal["plain", "wait", "waitaof"], typer.Option(help="What a client does after each write.")]
 AcksOption = Annotated[
     int | None,

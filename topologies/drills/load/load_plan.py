@@ -78,14 +78,12 @@ def required_acks(mode: Mode, acks: int | None, replicas: int) -> int:
 
 
 def adapt_load(load: Load, inventory: Inventory) -> Load:
-    """The load as this stack can carry it. Raises UsageError if a shard would get no client: nothing would be known about it.
+    """The load as this stack can carry it, with at least one client for each shard: else nothing would be known about it.
 
     Under `fsync: everysec`, WAITAOF is answered with the next sync of the primary and the next report of the replica, after up to
     2 s. So it gets that time, and the clients send no more than fits into it.
     """
-    shards = len(inventory.shards)
-    if load.clients < shards:
-        raise UsageError(f"--clients is {load.clients}, but every shard needs a client; use at least {shards}")
+    load = replace(load, clients=max(load.clients, len(inventory.shards)))
     fsync = inventory.spec.get("persistence", {}).get("aof", {}).get("fsync", "everysec")
     if load.mode != "waitaof" or fsync == "always":
         return load

@@ -4,12 +4,15 @@ It speaks the protocol of `client_agent.py`: settings on the first line, then `c
 """
 
 import json
+import math
 import sys
 import threading
 import time
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import cycle
 from typing import Any
 
 import redis
@@ -21,6 +24,8 @@ from topologies.servers.connect import open_client
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS, SENTINEL_EVENTS_TIMEOUTS, Timeouts
 
 PERIOD_SECONDS = 0.05
+VIEW_LINES_PER_SECOND = 3000
+"""Most lines of CLUSTER NODES that are read from all nodes together. Each node's view has a line for every node."""
 COUNT_REPLICAS_SECONDS = 0.25
 REPEAT_SECONDS = 1.0
 """Replica counts are recorded when they change, and at least this often."""
@@ -53,6 +58,15 @@ class WatcherSettings:
     @classmethod
     def from_data(cls, data: Mapping[str, Any]) -> "WatcherSettings":
         return cls(**{**data, "nodes": tuple(WatchedNode(**node) for node in data["nodes"])})
+
+
+def view_turns(position: int, nodes: int) -> Iterator[bool]:
+    """For each period, whether the node at `position` is asked for its view of the cluster.
+
+    In a large cluster nodes take turns. That finds a failure as soon, because the first node that knows it tells all others.
+    """
+    periods = math.ceil(nodes * nodes / (VIEW_LINES_PER_SECOND * PERIOD_SECONDS))
+    return cycle(period == position % periods for period in range(periods))
 
 
 class ReplicaCounter:
@@ -88,8 +102,9 @@ class RoleWatcher:
 
     def start(self, origin: int) -> dict[str, Any]:
         self._origin = origin
-        for node in self._settings.nodes:
-            job = self._watch_data_node if node.shard else self._watch_sentinel
+        for position, node in enumerate(self._settings.nodes):
+            turns = view_turns(position, len(self._settings.nodes))
+            job = partial(self._watch_data_node, turns=turns) if node.shard else self._watch_sentinel
             threading.Thread(target=job, args=(node,), name=node.name, daemon=True).start()
         Heartbeat("watcher", origin, self._ended, self._lines.append).start()
         threading.Thread(target=self._flush_regularly, daemon=True).start()
@@ -124,7 +139,7 @@ class RoleWatcher:
         port = next(one.port for one in settings.nodes if one.name == node.name)
         return open_client((node.host, port), settings.username, settings.password, timeouts, settings.ca, decode_responses=True)
 
-    def _watch_data_node(self, node: WatchedNode) -> None:
+    def _watch_data_node(self, node: WatchedNode, turns: Iterator[bool]) -> None:
         """Its role, what it says about the state of others, and its replicas while it is primary."""
         client = self._connect(node, ROLE_WATCHER_TIMEOUTS)
         recorded_role: RoleWord | None = None
@@ -134,7 +149,7 @@ class RoleWatcher:
             began = time.monotonic()
             try:
                 role: RoleWord = "primary" if client.execute_command("ROLE")[0] == "master" else "replica"
-                if self._settings.cluster:
+                if self._settings.cluster and next(turns):
                     failing = self._record_failing(node, failing, client.execute_command("CLUSTER NODES"))
                 if role == "primary" and (in_sync := replicas.count(client)) is not None:
                     self._record(Replicas(self._now(), node.shard, in_sync, node.replicas))

@@ -27,7 +27,7 @@ from topologies.drills.load.launcher import ClientProcess, LoadFailed, start_pro
 from topologies.drills.load.load_plan import KEY_PREFIX, Load, adapt_load, plan_lanes, required_acks
 from topologies.drills.load.process_settings import ClientSettings, DataNode, LaneSettings, Mode
 from topologies.drills.load.requests import classify, error_name, last_request, track_requests
-from topologies.drills.load.role_watcher import node_flags, replicas_in_sync
+from topologies.drills.load.role_watcher import PERIOD_SECONDS, VIEW_LINES_PER_SECOND, node_flags, replicas_in_sync, view_turns
 from topologies.errors import UsageError
 from topologies.hosts import owned_objects
 
@@ -547,9 +547,8 @@ def test_waiting_for_disks_that_sync_once_a_second_is_given_time_and_a_rate_that
     assert adapt_load(plain, stack) == plain
 
 
-def test_a_load_that_leaves_a_shard_without_a_client_is_refused() -> None:
-    with pytest.raises(UsageError, match="every shard needs a client; use at least 3"):
-        adapt_load(Load(clients=2), inventory_of("cluster"))
+def test_every_shard_gets_a_client() -> None:
+    assert adapt_load(Load(clients=2), inventory_of("cluster")).clients == 3
 
 
 def test_replicas_have_less_time_to_confirm_than_the_client_waits_for_an_answer() -> None:
@@ -634,3 +633,11 @@ def test_a_load_that_would_wait_for_nobody_or_in_vain_is_refused(
 ) -> None:
     with pytest.raises(UsageError, match=reason):
         required_acks(mode, acks, replicas)
+
+
+@pytest.mark.parametrize("nodes", [6, 12, 24, 96])
+def test_some_node_is_asked_for_its_view_in_every_period_and_the_lines_do_not_grow_with_the_cluster(nodes: int) -> None:
+    turns = [view_turns(position, nodes) for position in range(nodes)]
+    asked = [sum(map(next, turns)) for _ in range(1000)]
+    assert min(asked) >= 1
+    assert sum(asked) * nodes / (len(asked) * PERIOD_SECONDS) <= VIEW_LINES_PER_SECOND
