@@ -163,7 +163,7 @@ def client(access: Access, subjects: dict[str, Subject], engines: dict[str, dock
 
 @pytest.fixture
 def keys(client: TopologyClient) -> Iterator[list[str]]:
-    """Names of 64 keys in all shards, removed after the test."""
+    """Names of 64 keys. They are removed after the test, and so are those that it adds to the list."""
     names = [f"{KEY_PREFIX}{os.getpid()}:{number}" for number in range(64)]
     yield names
     for name in names:

@@ -1,5 +1,9 @@
 """Cluster"""
 
+from itertools import count
+
+from redis.crc import key_slot
+
 from topologies.servers.application_client import TopologyClient
 from topologies.servers.replies import (
     SLOT_COUNT,
@@ -38,9 +42,9 @@ def test_the_node_says_that_the_cluster_is_well(data_node: Subject) -> None:
 def test_the_nodes_own_view_is_the_view_of_all_others(
     data_node: Subject, subjects: dict[str, Subject], inventory: Inventory
 ) -> None:
-    own = essence(view(data_node))
-    for entry in inventory.data_nodes:
-        assert essence(view(subjects[entry.name])) == own, f"{entry.name} sees another cluster than {data_node.name}"
+    # When each agrees with the one before it, all agree.
+    other = subjects[inventory.data_nodes[inventory.data_nodes.index(data_node.entry) - 1].name]
+    assert essence(view(other)) == essence(view(data_node)), f"{other.name} sees another cluster than {data_node.name}"
 
 
 def test_it_knows_all_nodes_of_the_stack_and_no_stranger(data_node: Subject, inventory: Inventory) -> None:
@@ -103,33 +107,25 @@ def test_the_node_keeps_its_identity_on_its_volume(data_node: Subject) -> None:
 def test_keys_of_all_shards_come_back_through_a_cluster_client(
     client: TopologyClient, keys: list[str], subjects: dict[str, Subject], inventory: Inventory
 ) -> None:
+    keys += [key_served_by(node, keys[0]) for node in view(subjects[inventory.data_nodes[0].name]) if node.slots]
     for key in keys:
         assert client.set(key, f"value of {key}")
     assert [client.get(key) for key in keys] == [f"value of {key}" for key in keys]
-    owners = {node.node_id for node in view(subjects[inventory.data_nodes[0].name]) if node.slots}
-    touched = {node_of(subjects, inventory, key) for key in keys}
-    assert touched == owners, "64 keys lie in every shard"
 
 
-def node_of(subjects: dict[str, Subject], inventory: Inventory, key: str) -> str:
-    """Id of the node that serves a key's slot."""
-    subject = subjects[inventory.data_nodes[0].name]
-    slot = int(str(subject.ask("CLUSTER", "KEYSLOT", key)))
-    return next(node.node_id for node in view(subject) if any(first <= slot <= last for first, last in node.slots))
+def key_served_by(node: ClusterNode, prefix: str) -> str:
+    """A key in the slots of a node, which must have some."""
+    names = (f"{prefix}:{number}" for number in count())
+    return next(name for name in names if any(first <= key_slot(name.encode()) <= last for first, last in node.slots))
 
 
 def test_a_wrong_node_sends_the_client_to_the_right_one_by_its_address_in_the_network(
-    data_node: Subject, inventory: Inventory, keys: list[str]
+    data_node: Subject, inventory: Inventory
 ) -> None:
-    own = {data_node.ask("CLUSTER", "MYID")}
-    addresses = {entry.address for entry in inventory.data_nodes}
-    nodes = view(data_node)
-    for key in keys:
-        slot = int(str(data_node.ask("CLUSTER", "KEYSLOT", key)))
-        owner = next(node for node in nodes if any(first <= slot <= last for first, last in node.slots))
-        if owner.node_id not in own:
-            _, _, target = data_node.refusal("GET", key, user="app").partition(" ")
-            assert target.rpartition(" ")[2] == f"{owner.address}:{owner.port}"
-            assert owner.address in addresses
-            return
-    raise AssertionError("no key lies outside this node")
+    own = data_node.ask("CLUSTER", "MYID")
+    others = [node for node in view(data_node) if node.slots and node.node_id != own]
+    assert others, "no other node serves slots"
+    owner = others[0]
+    refusal = data_node.refusal("GET", key_served_by(owner, "verify"), user="app")
+    assert refusal.rpartition(" ")[2] == f"{owner.address}:{owner.port}"
+    assert inventory.at(owner.address)

@@ -72,7 +72,7 @@ def test_a_replica_refuses_writes(data_node: Subject) -> None:
     refusal = data_node.refusal("SET", "verify:refused", "1", user="app")
     if data_node.access.inventory.topology == "cluster":
         # The client library cuts off the word MOVED: what is left is the slot and the node to go to.
-        assert re.search(r"\d+ \S+:\d+$", refusal) and data_node.entry.address not in refusal, refusal
+        assert re.search(r"\d+ \S+:\d+$", refusal) and f" {data_node.entry.address}:" not in refusal, refusal
     else:
         assert "read only replica" in refusal, refusal
 
