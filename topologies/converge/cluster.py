@@ -31,6 +31,12 @@ HURRIED_MS_PER_NODE = 20
 MOST_HANDSHAKES = 8
 """Introductions that a node takes part in at the same time. Those that take longer than the node time-out fail and are repeated,
 so 96 nodes on two processors that all meet at once never form a cluster."""
+MEETING_MS_PER_LINK = 6
+"""The node time-out of a new cluster, for each link between two nodes: three times the processor time of a TLS handshake.
+
+Gossip opens all links at once. A node opens one again when it stays silent for the time-out, so with less the handshakes of 96
+nodes on two processors never end.
+"""
 START_SECONDS = 2
 """A primary accepts no clients in this time after its start, whatever the time-out (CLUSTER_WRITABLE_DELAY)."""
 SETTLE = "settle"
@@ -148,19 +154,33 @@ def _assign(members: _Members) -> Iterator[Action]:
 
 
 def _node_timeouts(members: _Members, overdue: Overdue) -> Iterator[Action]:
-    """Lower the node time-out while the primaries of an empty cluster begin to accept clients, and set it back afterwards."""
+    """Raise the node time-out while a large new cluster meets, lower it while the primaries of an empty one begin to accept
+    clients, and set it back afterwards."""
     if members.inventory.cluster is None:
         return
     declared = members.inventory.cluster.node_timeout_ms
     hurried = min(max(HURRIED_TIMEOUT_MS, HURRIED_MS_PER_NODE * len(members.entries)), declared)
     young = any(state.info is None or state.info.uptime_seconds < START_SECONDS for state in members.states.values())
     hurry = SETTLE in overdue and not members.keys and not members.silent and not young
+    raised = MEETING_MS_PER_LINK * len(members.entries) ** 2
+    is_meeting = members.inventory.tls and raised > declared and _is_meeting(members, raised)
     for name, view in members.views.items():
         waiting = hurry and bool(view.slots) and not view.state_ok
-        wanted = hurried if waiting else declared
+        wanted = raised if is_meeting else hurried if waiting else declared
         if view.node_timeout_ms != wanted:
-            text = None if hurried in (wanted, view.node_timeout_ms) else f"{name} gets cluster-node-timeout {wanted} back"
+            is_ours = bool({hurried, raised} & {wanted, view.node_timeout_ms})
+            text = None if is_ours else f"{name} gets cluster-node-timeout {wanted} back"
             yield Action(name, (("CONFIG", "SET", "cluster-node-timeout", wanted),), text)
+
+
+def _is_meeting(members: _Members, raised_ms: int) -> bool:
+    """Whether the cluster is new: from its first introduction until all views agree, or somebody stores a key."""
+    views = members.views.values()
+    has_begun = not any(view.others for view in views) or any(view.node_timeout_ms == raised_ms for view in views)
+    if members.keys or not has_begun:
+        return False
+    differences = (text for name in members.views for text in view_differences(members.observation, members.inventory, name))
+    return bool(members.silent) or any(differences)
 
 
 # What must not be touched

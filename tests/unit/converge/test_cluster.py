@@ -20,7 +20,7 @@ from tests.unit.observations import (
 )
 from tests.unit.simulated_servers import SimulatedCluster
 from topologies.converge.actions import Decision
-from topologies.converge.cluster import MOST_HANDSHAKES, SETTLE, decide_cluster, planned_slots, shard_primary
+from topologies.converge.cluster import MEETING_MS_PER_LINK, MOST_HANDSHAKES, SETTLE, decide_cluster, planned_slots, shard_primary
 from topologies.errors import CheckFailed, NotOurs
 from topologies.health.observation import NodeState
 from topologies.health.slots import cluster_slots
@@ -213,6 +213,26 @@ def test_the_time_out_is_lowered_only_while_nothing_is_stored_and_the_server_is_
     assert not words(step(states), "cluster-node-timeout")
     lowered = words(step(states, overdue=frozenset({SETTLE})), "cluster-node-timeout")
     assert set(lowered) == ({"node-1-1", "node-2-1", "node-3-1"} if hurried else set())
+
+
+@pytest.mark.parametrize(("tls", "shards", "is_raised"), [("required", 24, True), ("required", 3, False), ("off", 24, False)])
+def test_a_large_cluster_with_tls_gets_a_longer_time_out_before_it_meets(tls: str, shards: int, is_raised: bool) -> None:
+    model = SimulatedCluster(inventory_of("cluster", shards=shards, tls=tls))
+    model.apply(decide_cluster(model.observe(), model.inventory).actions)
+    first = decide_cluster(model.observe(), model.inventory).actions[0].commands[0]
+    assert (first == ("CONFIG", "SET", "cluster-node-timeout", MEETING_MS_PER_LINK * (2 * shards) ** 2)) == is_raised
+
+
+@pytest.mark.parametrize(("keys", "connected", "is_set_back"), [(0, False, False), (0, True, True), (1, False, True)])
+def test_the_longer_time_out_ends_when_all_have_met_or_a_key_is_stored(keys: int, connected: bool, is_set_back: bool) -> None:
+    inventory = inventory_of("cluster", shards=24, tls="required")
+    states = formed(inventory, keys=keys)
+    for name, state in states.items():
+        assert state.cluster is not None
+        states[name] = replace(state, cluster=replace(state.cluster, node_timeout_ms=MEETING_MS_PER_LINK * len(states) ** 2))
+    states["node-2-2"] = with_line(states["node-2-2"], identifier("node-1-1"), connected=connected)
+    expected = {name: [("CONFIG", "SET", "cluster-node-timeout", 5000)] for name in states if is_set_back}
+    assert words(step(states, inventory), "cluster-node-timeout") == expected
 
 
 def test_an_outdated_line_is_refreshed_by_a_message_from_the_node_itself() -> None:
