@@ -3,6 +3,7 @@
 
 usage: python -m bench.many_nodes [NODES …] [--only STEP …] [--out FILE]        (default: 6 24 48 96; each shard has one replica)
 
+Steps that change nothing and take seconds run three times; the table has minimum / median / maximum.
 Needs a machine that does nothing else: some 2 GB of memory for 96 nodes, and 15 minutes.
 """
 
@@ -19,6 +20,7 @@ from typing import Annotated, Any
 import typer
 from rich.table import Table
 
+from bench.comparison import spread
 from topologies.commands._command import make_console, run
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import PROJECT_FOLDER
@@ -28,7 +30,8 @@ from topologies.temporary_stack import TemporaryStack, temporary_stack
 
 SIZES = (6, 24, 48, 96)
 LEAST_SHARDS = 3
-Figures = dict[str, float]
+ROUNDS = {"unchanged up": 3, "preview": 3, "status": 3}
+Figures = dict[str, list[float]]
 
 
 def spec_of(nodes: int) -> dict[str, Any]:
@@ -43,8 +46,8 @@ def measure(nodes: int, figures: Figures, report: Callable[[str], None], only: S
     """
     before = _processor_seconds()
     with temporary_stack("bench", f"cluster-of-{nodes}", spec_of(nodes), report) as created:
-        figures |= {"first up s": created.up_seconds, "first up cpu": _processor_seconds() - before}
-        figures["state MB"] = len(json.dumps(json.loads(_pulumi(created, "stack", "export")))) / 1e6
+        figures |= {"first up s": [created.up_seconds], "first up cpu": [_processor_seconds() - before]}
+        figures["state MB"] = [len(json.dumps(json.loads(_pulumi(created, "stack", "export")))) / 1e6]
         shards = max(LEAST_SHARDS, nodes // 2 - 4)
         # From now on Pulumi writes its state after every step, as it does for users.
         variables = {name: value for name, value in created.environment.items() if name not in pulumi.ONE_STATE_WRITE}
@@ -54,7 +57,7 @@ def measure(nodes: int, figures: Figures, report: Callable[[str], None], only: S
             "preview": lambda: _pulumi(stack, "preview"),
             "status": lambda: _script(stack, "status"),
             "verify": lambda: _script(stack, "verify"),
-            "drill crash-primary": lambda: _script(stack, "drill", "run", "crash-primary", "--no-up", "--clients", str(nodes)),
+            "drill crash-primary": lambda: report(_crash_primary(stack)),
         }
         if shards < nodes // 2:
             steps["fewer shards"] = lambda: _scale(stack, shards)
@@ -62,11 +65,13 @@ def measure(nodes: int, figures: Figures, report: Callable[[str], None], only: S
         for name, step in steps.items():
             if only and name not in only:
                 continue
-            began, cpu = time.perf_counter(), _processor_seconds()
-            step()
-            seconds, used = time.perf_counter() - began, _processor_seconds() - cpu
-            figures |= {f"{name} s": seconds, f"{name} cpu": used}
-            report(f"{nodes} nodes: {name} {seconds:.1f} s, processor {used:.1f} s")
+            for _ in range(ROUNDS.get(name, 1)):
+                began, cpu = time.perf_counter(), _processor_seconds()
+                step()
+                seconds, used = time.perf_counter() - began, _processor_seconds() - cpu
+                figures.setdefault(f"{name} s", []).append(seconds)
+                figures.setdefault(f"{name} cpu", []).append(used)
+                report(f"{nodes} nodes: {name} {seconds:.1f} s, processor {used:.1f} s")
 
 
 def _processor_seconds() -> float:
@@ -78,12 +83,19 @@ def _pulumi(stack: TemporaryStack, *arguments: str) -> str:
     return pulumi.run([*arguments, "--stack", stack.name], stack.name, environment=stack.environment)
 
 
-def _script(stack: TemporaryStack, name: str, *arguments: str) -> None:
-    """Run a command as its users do. What it thinks of the stack does not matter here, but it must not break."""
+def _script(stack: TemporaryStack, name: str, *arguments: str, allowed: Sequence[ExitCode] = (ExitCode.OK,)) -> str:
+    """Run a command as its users do, and return its JSON. Raises ToolkitError when it fails: its time would mean nothing."""
     command = [sys.executable, f"scripts/{name}.py", *arguments, "--stack", stack.name, "--json"]
     done = subprocess.run(command, cwd=PROJECT_FOLDER, env=dict(stack.environment), capture_output=True, text=True, check=False)
-    if done.returncode not in (ExitCode.OK, ExitCode.MISSED, ExitCode.UNKNOWN):
-        raise ToolkitError(f"{name} failed on {stack.name}: {done.stderr[-1000:]}")
+    if done.returncode not in allowed:
+        raise ToolkitError(f"{name} failed on {stack.name}: {(done.stderr or done.stdout)[-1000:]}")
+    return done.stdout
+
+
+def _crash_primary(stack: TemporaryStack) -> str:
+    """What the drill has found, in a sentence."""
+    verdicts = (ExitCode.OK, ExitCode.MISSED, ExitCode.UNKNOWN)
+    return str(json.loads(_script(stack, "drill", "run", "crash-primary", "--no-up", allowed=verdicts))["summary"])
 
 
 def _scale(stack: TemporaryStack, shards: int) -> None:
@@ -109,7 +121,7 @@ def main(
         measure(nodes, found[nodes], report, only or ())
     table = Table("measured", *(f"{nodes} nodes" for nodes in found))
     for name in dict.fromkeys(name for figures in found.values() for name in figures):
-        table.add_row(name, *(f"{figures[name]:.2f}" if name in figures else "–" for figures in found.values()))
+        table.add_row(name, *(spread(figures.get(name, ())) for figures in found.values()))
     make_console().print(table)
 
 
