@@ -1,5 +1,6 @@
-"""A large cluster on a small machine; part of the full run."""
+"""Large clusters on a small machine; part of the full run."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -7,8 +8,10 @@ from typing import Any
 import pytest
 
 from tests.conftest import FIGURE
+from tests.drills.drilling import json_of, run_drill
+from tests.live.docker_hosts import HOSTS, Machines, stack_on
 from tests.live.faults import server_process
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Result, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.lifecycle import Record
 
@@ -54,3 +57,34 @@ def test_24_nodes_come_up_and_an_idle_node_needs_little_memory(stack: Stack, rec
 def test_24_nodes_show_no_changes_on_a_second_up(stack: Stack, record_property: Record) -> None:
     again = stack.up("--expect-no-changes").ok()
     record_property(FIGURE, f"{stack.name}: pulumi up without changes {again.seconds:.1f} s")
+
+
+@pytest.mark.parametrize("nodes", [6, 24, 48, 96])
+def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_shards(
+    machines: Machines, nodes: int, pytestconfig: pytest.Config, tmp_path: Path, record_property: Record
+) -> None:
+    def show(figure: str) -> None:
+        record_property(FIGURE, f"{nodes} nodes on three hosts: {figure}")
+
+    def timed(step: str, result: Result) -> None:
+        show(f"{step} {result.ok().seconds:.1f} s")
+
+    small = {"memory": {"maxmemory": "16mb"}, "replication": {"backlog": "1mb", "replica_buffer": "8mb"}}
+    spec = {"topology": "cluster", "shards": nodes // 2, "replicas": 1, "tls": "required", "hosts": HOSTS, **small}
+    spec["objectives"] = {"others_unavailable": 2}  # seconds: all hosts and the clients share the processors of one machine
+    with stack_on(machines, "wide", tmp_path, pytestconfig, spec) as stack:
+        stack.script("hosts", "join").ok()
+        timed("first up", stack.script("up", seconds=3 * UP_SECONDS))
+        state = json_of(stack.pulumi("stack", "export", "--stack", stack.name))
+        show(f"state {len(json.dumps(state)) / 1e6:.2f} MB")
+        ledger = fill(stack.access(), "wide")
+        timed("unchanged up", stack.up("--expect-no-changes"))
+        timed("preview", stack.preview())
+        timed("status", stack.script("status"))
+        timed("verify", stack.script("verify"))
+        drill = run_drill(stack, "crash-primary", tmp_path / "report", "--no-up")
+        timed(f"{json_of(drill)['summary']} Drill", drill)
+        if nodes > 6:
+            stack.configure(shards=str(nodes // 2 - 4))
+            timed("four shards fewer", stack.up())
+        assert lost(stack.access(), ledger) == []

@@ -1,7 +1,7 @@
 """Addresses and published ports of a stack, stable when shards, replicas or sentinels are added.
 
 A stack has a slot index 0..63: subnet 10.213.<index>.0/24 and a block of 256 published ports. The last part of a node's
-address is also its offset in the block, so address and port can be read from each other.
+address is also its offset in the block, so address and port can be read from each other (but see `port_shift`).
 """
 
 import hashlib
@@ -37,12 +37,12 @@ class Addressing:
     def address(self, octet: int) -> str:
         return str(self.subnet.network_address + octet)
 
-    def host_port(self, octet: int) -> int:
+    def host_port(self, offset: int) -> int:
         """The published port for plaintext."""
-        return self.port_base + octet
+        return self.port_base + offset
 
-    def tls_host_port(self, octet: int) -> int:
-        return self.port_base + octet + TLS_PORT_DISTANCE
+    def tls_host_port(self, offset: int) -> int:
+        return self.port_base + offset + TLS_PORT_DISTANCE
 
     @staticmethod
     def data_octet(shard: int, member: int) -> int:

@@ -13,7 +13,7 @@ from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
 from topologies.spec.fields_and_defaults import LimitsSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.spec.ports_and_subnets import AGENT_OCTET, BUS_PORT, DATA_PORT, FILES_OCTET, SENTINEL_PORT
+from topologies.spec.ports_and_subnets import AGENT_OCTET, BUS_PORT, DATA_PORT, FILES_OCTET, SENTINEL_PORT, port_shift
 
 Kind = Literal["data", "sentinel"]
 
@@ -239,6 +239,7 @@ def make_plan(
         address = addressing.address(octet)
         port = SENTINEL_PORT if sentinel else DATA_PORT
         tls, publish = spec.tls, spec.network.publish
+        offset = octet + port_shift(shard, tls.is_on)
         docker_host = all_places.get((shard, member), LOCAL_HOST)
         return PlannedNode(
             name=name,
@@ -253,9 +254,9 @@ def make_plan(
             announced_address=address,
             client_address=address,
             plain_port=port,
-            plain_host_port=addressing.host_port(octet) if publish else 0,
+            plain_host_port=addressing.host_port(offset) if publish else 0,
             tls_port=port + 1 if tls.is_on else 0,
-            tls_host_port=addressing.tls_host_port(octet) if publish and tls.is_on else 0,
+            tls_host_port=addressing.tls_host_port(offset) if publish and tls.is_on else 0,
             accepts_plaintext=tls.accepts_plaintext,
             uses_tls_links=spec.encrypts_links,
             bus_port=0 if sentinel or spec.topology != "cluster" else BUS_PORT,

@@ -19,7 +19,7 @@ from topologies.servers.connect import new_connection, open_client
 from topologies.servers.replies import Reply, pairs
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
-from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
+from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT, port_shift
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 T = TypeVar("T")
@@ -51,7 +51,8 @@ def plain_endpoint(node: NodeEntry) -> tuple[str, int]:
 def helper_endpoint(node: NodeEntry, octet: int) -> tuple[str, int]:
     """Where a helper publishes its port on the Docker host of `node`, by the last part of its address as nodes do."""
     host, port = plain_endpoint(node)
-    return host, port - int(node.address.rpartition(".")[2]) + octet
+    port_base = port - int(node.address.rpartition(".")[2]) - port_shift(node.shard, bool(node.tls_port))
+    return host, port_base + octet
 
 
 def _published(node: NodeEntry, port: int) -> int:

@@ -24,16 +24,26 @@ AGENT_METRICS_PORT = 9121
 """Where the backup agent tells Prometheus about backups, in the stack's network."""
 TLS_PORT_DISTANCE = 24
 """The published port for TLS is so far above the one for plaintext. Members of a shard are 48 apart, so it is free for the
-first 24 shards."""
+first 24 shards; for later ones see `port_shift`."""
 MAX_MEMBERS = 5
 """A primary and its replicas, temporary ones included."""
-
+MAX_SHIFTED_MEMBERS = 2
+"""The same in a cluster that publishes ports for TLS and has more than 24 shards."""
 
 OVERLAY_PREFIX = 23
 
 
 def default_subnet(index: int, is_overlay: bool = False) -> IPv4Network:
     return IPv4Network(f"10.213.{INDEX_COUNT + 2 * index}.0/{OVERLAY_PREFIX}" if is_overlay else f"10.213.{index}.0/24")
+
+
+def port_shift(shard: int, has_tls: bool) -> int:
+    """How far the published ports of a node are above `port_base` plus the last part of its address.
+
+    With TLS, shards 1 to 24 use the ports of shards 25 to 48, too. So these take the ports of the fourth and fifth members.
+    """
+    is_shifted = has_tls and shard > TLS_PORT_DISTANCE
+    return (MAX_MEMBERS - MAX_SHIFTED_MEMBERS) * MAX_SHARDS - TLS_PORT_DISTANCE if is_shifted else 0
 
 
 def automatic_range(subnet: IPv4Network, last_octet: int) -> IPv4Network | None:

@@ -9,8 +9,19 @@ from hypothesis import strategies as st
 from topologies.errors import InvalidInput
 from topologies.plan.addresses import Addressing, addressing, choose_index, preferred_index
 from topologies.plan.nodes import make_plan
+from topologies.plan.outputs import entry
+from topologies.servers.node_connections import helper_endpoint
 from topologies.spec.fields_and_defaults import Spec
-from topologies.spec.ports_and_subnets import FIRST_PORT, INDEX_COUNT, MAX_MEMBERS, MAX_SHARDS, PORTS_PER_STACK, default_subnet
+from topologies.spec.ports_and_subnets import (
+    FILES_OCTET,
+    FIRST_PORT,
+    INDEX_COUNT,
+    MAX_MEMBERS,
+    MAX_SHARDS,
+    PORTS_PER_STACK,
+    default_subnet,
+)
+from topologies.stack.inventory import NodeEntry
 
 INDICES = st.integers(0, INDEX_COUNT - 1)
 SPECS = st.one_of(
@@ -54,6 +65,16 @@ def test_every_node_lies_in_the_subnet_and_the_block_of_its_stack(spec: Spec, in
         assert IPv4Address(node.announced_address) in IPv4Network(plan.subnet)
         assert node.announced_address not in reserved
         assert FIRST_PORT + index * PORTS_PER_STACK <= node.host_port < FIRST_PORT + (index + 1) * PORTS_PER_STACK
+
+
+@pytest.mark.parametrize(("shards", "replicas"), [(24, 4), (25, 1), (48, 0), (48, 1)])
+def test_with_tls_each_node_has_two_ports_of_its_own_and_leads_to_the_helper_on_its_host(shards: int, replicas: int) -> None:
+    spec = Spec.model_validate({"topology": "cluster", "shards": shards, "replicas": replicas, "tls": "required"})
+    nodes = make_plan(spec, "shop", addressing(0)).nodes
+    ports = {port - FIRST_PORT for node in nodes for port in node.published.values()}
+    assert len(ports) == 2 * len(nodes)
+    assert ports <= set(range(FILES_OCTET))
+    assert {helper_endpoint(NodeEntry(**entry(node)), FILES_OCTET)[1] for node in nodes} == {FIRST_PORT + FILES_OCTET}
 
 
 @given(SPECS, SPECS, INDICES)

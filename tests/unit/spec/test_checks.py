@@ -123,9 +123,17 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
     ),
     (
         "cluster",
-        {"shards": 25, "replicas": 1, "tls": "required", "network": {"publish": False}},
-        {"shards": 25, "replicas": 1, "tls": "required"},
-        "shards is 25 but with TLS the published ports are enough for 24; use up to 24, or network.publish: false",
+        {"shards": 25, "replicas": 2, "tls": "required", "network": {"publish": False}},
+        {"shards": 25, "replicas": 2, "tls": "required"},
+        "shards is 25 but with TLS the published ports are enough for 24 shards of 3 nodes; use up to 24, or one replica without "
+        "change.surge, or network.publish: false",
+    ),
+    (
+        "cluster",
+        {"shards": 48, "replicas": 1, "tls": "required"},
+        {"shards": 48, "replicas": 1, "tls": "required", "change": {"surge": True}},
+        "shards is 48 but with TLS the published ports are enough for 24 shards of 3 nodes; use up to 24, or one replica without "
+        "change.surge, or network.publish: false",
     ),
     (
         "standalone",

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from ipaddress import AddressValueError, IPv4Address
 
 from topologies.spec.fields_and_defaults import Spec
-from topologies.spec.ports_and_subnets import TLS_PORT_DISTANCE
+from topologies.spec.ports_and_subnets import MAX_SHIFTED_MEMBERS, TLS_PORT_DISTANCE
 from topologies.spec.problems import HIDDEN, SpecFinding, refuse, warn
 
 ADDRESS = "network.address"
@@ -17,12 +17,14 @@ def encryption(spec: Spec) -> Iterator[SpecFinding]:
         yield refuse("tls.ca", HIDDEN, "but names a folder, and no key belongs into a spec", "write for example /etc/pki/shop")
     elif spec.tls.ca and not spec.tls.is_on:
         yield warn("tls.ca", spec.tls.ca, "but has no effect without TLS", "set tls.mode, or remove it", "tls.mode")
-    if spec.tls.is_on and spec.network.publish and spec.shard_count > TLS_PORT_DISTANCE:
+    members = spec.replica_count + 1 + spec.change.surge
+    if spec.tls.is_on and spec.network.publish and spec.shard_count > TLS_PORT_DISTANCE and members > MAX_SHIFTED_MEMBERS:
         yield refuse(
             "shards",
             spec.shard_count,
-            f"but with TLS the published ports are enough for {TLS_PORT_DISTANCE}",
-            f"use up to {TLS_PORT_DISTANCE}, or network.publish: false",
+            f"but with TLS the published ports are enough for {TLS_PORT_DISTANCE} shards of {members} nodes",
+            f"use up to {TLS_PORT_DISTANCE}, or one replica without change.surge"
+            + ("" if spec.hosts else ", or network.publish: false"),
             "tls.mode",
         )
 
