@@ -77,8 +77,8 @@ class Result:
         return f"`{self.command}` ended with {self.code} after {self.seconds:.1f} s:\n{shown}\n{self.errors[-TAIL_CHARACTERS:]}"
 
     def answered(self) -> "Result":
-        """Whatever it found, it was able to tell."""
-        if self.code == ExitCode.UNKNOWN:
+        """Raises NoAnswer for a drill that could not tell. Other commands get no second try."""
+        if self.code == ExitCode.UNKNOWN and "scripts/drill.py" in self.command:
             raise NoAnswer(self.told())
         return self
 
