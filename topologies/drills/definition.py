@@ -14,6 +14,7 @@ from topologies.plural import plural
 from topologies.spec.backup_fields_and_defaults import REST, BackupSettings
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.objectives import Objectives
+from topologies.spec.ports_and_subnets import port_shift
 from topologies.stack.inventory import Inventory, Topology
 
 CATALOGUE = Path(__file__).with_name("catalogue")
@@ -117,13 +118,21 @@ class Drill(_Model):
         deletes_a_copy = self.fault.do in ("remove", "lose-host")
         if (needed := max(self.fault.companions, int(deletes_a_copy))) > inventory.replicas:
             return f"{self.name} needs {plural(needed, 'replica')}, and {stack} has {inventory.replicas}"
-        if self.fault.do == "enable-tls" and inventory.tls:
-            return f"{self.name} is for stacks without TLS, and {stack} has it"
+        if self.fault.do == "enable-tls":
+            return self._tls_obstacle(inventory)
         if self.fault.do in ("rotate-certificates", "rotate-ca"):
             return self._missing_certificates(inventory)
         if self.fault.target in ("host", "zone"):
             return self._missing_hosts(inventory)
         return self._missing_backups(inventory) if self.kind == "data-loss" else None
+
+    def _tls_obstacle(self, inventory: Inventory) -> str | None:
+        """Why TLS cannot be switched on without any other change, or None."""
+        if inventory.tls:
+            return f"{self.name} is for stacks without TLS, and {inventory.stack} has it"
+        if any(node.published and port_shift(node.shard, has_tls=True) for node in inventory.nodes):
+            return f"{self.name} keeps the published ports, and {inventory.stack} has so many shards that TLS needs others"
+        return None
 
     def _missing_hosts(self, inventory: Inventory) -> str | None:
         """Why the loss of a host or zone cannot be tried, or None."""

@@ -121,6 +121,13 @@ def test_a_drill_that_removes_a_node_with_its_data_needs_a_replica() -> None:
     assert drill.misfit(inventory("cluster")) is None
 
 
+@pytest.mark.parametrize(("shards", "publish", "fits"), [(24, True, True), (25, True, False), (25, False, True)])
+def test_tls_is_switched_on_only_where_the_published_ports_can_stay(shards: int, publish: bool, fits: bool) -> None:
+    assert (
+        catalogue()["enable-tls"].misfit(inventory_of("cluster", shards=shards, network={"publish": publish})) is None
+    ) is fits
+
+
 def test_a_drill_that_deletes_everything_needs_an_archive() -> None:
     drill = catalogue()["point-in-time"]
     assert "set backup.point_in_time to true" in (drill.misfit(inventory("cluster")) or "")

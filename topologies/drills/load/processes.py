@@ -207,8 +207,9 @@ def _client_settings(request: LoadRequest) -> dict[str, ClientSettings]:
     access, load, run, slots = request.access, request.load, request.run, request.slots
     settings = {MAIN: client_settings(access, load, run, slots, request.in_network, first_lane=request.first_lane)}
     if request.cut_off_shards:
+        clients = max(CUT_OFF_CLIENTS, len(request.cut_off_shards))
         settings[CUT_OFF] = client_settings(
-            access, load, run, slots, True, CUT_OFF, request.first_lane + load.clients, CUT_OFF_CLIENTS, request.cut_off_shards
+            access, load, run, slots, True, CUT_OFF, request.first_lane + load.clients, clients, request.cut_off_shards
         )
     return settings
 
