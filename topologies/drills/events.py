@@ -21,7 +21,7 @@ CHUNK = 1000
 
 Kind = Literal["write", "read"]
 Outcome = Literal["ok", "fail", "info"]
-Stage = Literal["cut", "inject", "evidence", "survival", "effects", "heal", "healed"]
+Stage = Literal["cut", "inject", "evidence", "survival", "effects", "heal", "healed", "unhealthy"]
 RoleWord = Literal["primary", "replica", "suspect", "failed", "down"]
 
 
@@ -108,7 +108,7 @@ class Phase(NamedTuple):
 class Fault(NamedTuple):
     """A step of a fault, between `at` and `until`. `kind` decides which objectives apply. Stage `cut`: a backup was made.
     Stage `survival`: `targets` are the servers that ended, although this fault must not end any. Stage `effects`: `targets` are
-    nodes that a change disturbed which nobody may notice."""
+    nodes that a change disturbed which nobody may notice. Stage `unhealthy`: the stack did not recover after the heal."""
 
     at: int
     until: int

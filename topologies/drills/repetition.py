@@ -92,8 +92,11 @@ class RepetitionRun:
         self._record_fault("healed", healed, healed, "healed")
         if not self.load.wait_writable(self.access.inventory.shards, self.load.clock.now(), RECOVERY_SECONDS):
             self._report(f"some clients cannot write {RECOVERY_SECONDS:g} s after the heal")
-        wait_until_steady(self.access, STEADY_SECONDS, self.report_progress)
-        self._hold(self.drill.settle_seconds)
+        problem = wait_until_steady(self.access, STEADY_SECONDS, self.report_progress, self.drill.settle_seconds)
+        self.load.check()
+        if problem is not None:
+            now = self.load.clock.now()
+            self._record_fault("unhealthy", now, now, f"the stack was not healthy {STEADY_SECONDS:g} s after the heal: {problem}")
         if self.drill.load and self.drill.load.requests:
             self._send_enough(self.drill.load.requests)
 
@@ -236,12 +239,21 @@ class RepetitionRun:
                 self.problems.append(f"{self.fault.name} could not be healed: {error}; run `{heal}`")
 
 
-def wait_until_steady(access: Access, seconds: float, report_progress: Progress) -> None:
-    """Wait until the stack is healthy, for at most `seconds`; what is still wrong then is for the judges."""
+def wait_until_steady(access: Access, seconds: float, report_progress: Progress, settle_seconds: float = 0.0) -> str | None:
+    """Wait until the stack is healthy; returns what is still wrong after `seconds`, else None.
+
+    It has to be healthy `settle_seconds` later, too: a failover may begin just after the fault that caused it has ended.
+    """
     deadline = time.monotonic() + seconds
-    while (problem := steady_state.find_problem(access)) is not None:
+    while True:
+        problem = steady_state.find_problem(access)
+        if problem is None and settle_seconds:
+            time.sleep(settle_seconds)  # without a look meanwhile, which would take processor time from the clients
+            problem = steady_state.find_problem(access)
+        if problem is None:
+            return None
         if time.monotonic() > deadline:
             if seconds:
                 report_progress(f"  not healthy after {seconds:g} s: {problem}")
-            return
+            return problem
         time.sleep(POLL_SECONDS)

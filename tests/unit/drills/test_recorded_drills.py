@@ -12,8 +12,10 @@ from typing import Any
 import pytest
 
 from topologies.drills.definition import find
+from topologies.drills.events import Fault, Record
 from topologies.drills.history import parse
 from topologies.drills.judge.evaluate import Repetition, judge_history
+from topologies.drills.judge.verdict import Verdict
 from topologies.drills.load.load_plan import Load
 from topologies.drills.runner import DrillRequest, criteria_of
 from topologies.stack.inventory import Inventory
@@ -23,13 +25,14 @@ VERDICTS = FOLDER / "verdicts.json"
 HISTORIES = sorted(path.name.removesuffix(".jsonl.gz") for path in FOLDER.glob("*.jsonl.gz"))
 
 
-def judge(name: str) -> Repetition:
-    """Judge the history TOPOLOGY-DRILL."""
+def judge(name: str, *more: Record) -> Repetition:
+    """Judge the history TOPOLOGY-DRILL, with `more` before its last record."""
     topology, _, drill = name.partition("-")
     inventory = Inventory.model_validate_json((FOLDER / f"{topology}.json").read_text())
     request = DrillRequest(find(drill).on_topology(inventory.topology), Path(), check_roles=False)
     with gzip.open(FOLDER / f"{name}.jsonl.gz") as lines:
         records = list(parse(lines))
+    records[-1:-1] = more
     (repetition,) = judge_history(lambda: records, criteria_of(request, Load(), inventory))
     return repetition
 
@@ -47,6 +50,12 @@ def answers(repetition: Repetition) -> dict[str, Any]:
 @pytest.mark.parametrize("name", HISTORIES)
 def test_a_recorded_drill_gets_the_same_answers(name: str) -> None:
     assert json.loads(json.dumps(answers(judge(name)))) == json.loads(VERDICTS.read_text())[name]
+
+
+def test_a_stack_that_stays_unhealthy_fails_a_drill_in_which_clients_noticed_nothing_of_that() -> None:
+    unhealthy = Fault(1, 1, "kill", "crash", "unhealthy", (), (), "node-2-2 is closed to applications")
+    assert judge("cluster-crash-primary").verdict is Verdict.TRUE
+    assert judge("cluster-crash-primary", unhealthy).verdict is Verdict.FALSE
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from typing import Any
 from topologies.drills.events import Damage, Operation, Phase, Record, Start
 from topologies.drills.judge.checker import Checker, HistoryQuality
 from topologies.drills.judge.cluster_views import ClusterViews
+from topologies.drills.judge.health_after_heal import HealthAfterHeal
 from topologies.drills.judge.loss_verdict import LostWrites
 from topologies.drills.judge.lost_writes import WriteLedger
 from topologies.drills.judge.machine_stalls import MachineStalls
@@ -132,6 +133,7 @@ class RepetitionJudge:
         self._redundancy = Redundancy(criteria.shards)
         self._roles = RolesKept()
         self._survival = Survival()
+        self._health = HealthAfterHeal()
         self._unnoticed = Unnoticed()
         self._stalls = MachineStalls()
         self._timeline = Timeline(self._ledger)
@@ -142,8 +144,7 @@ class RepetitionJudge:
         )  # fmt: skip
         self._checkers: tuple[Checker, ...] = (
             *judge_operations, self._lost, self._one_primary, self._views, self._redundancy, self._roles, self._survival,
-            self._stalls,
-            self._workloads,
+            self._health, self._stalls, self._workloads,
         )  # fmt: skip
         self._add_operation = tuple(checker.add for checker in judge_operations)  # there are millions of operations
         self._add_other = tuple(checker.add for checker in self._checkers)
@@ -183,12 +184,13 @@ class RepetitionJudge:
             check_phantom_values(self._ledger, self._quality), self._split_brain.check(), self._one_primary.check(),
             self._views.check(),
         ]  # fmt: skip
-        if (before_backup := self._lost.check_before_backup()) is not None:
-            checks.append(before_backup)
-        if (survival := self._survival.check()) is not None:
-            checks.append(survival)
-        if (unnoticed := self._unnoticed.check(stalled)) is not None:
-            checks.append(unnoticed)
+        optional = (
+            self._lost.check_before_backup(),
+            self._survival.check(),
+            self._health.check(),
+            self._unnoticed.check(stalled),
+        )
+        checks += [check for check in optional if check is not None]
         if self._stale.reads:
             checks.append(self._stale.check())
         if self._criteria.policy.replicas:

@@ -25,6 +25,7 @@ FLAGS = {
     "inject": "fault",
     "evidence": "evidence",
     "survival": "survival",
+    "unhealthy": "not healthy",
     "effects": "effects",
     "heal": "heal",
     "healed": "healed",
