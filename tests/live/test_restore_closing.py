@@ -11,7 +11,9 @@ import pytest
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.test_archive_agent import moment_of, servers_second, wait_archived
+from topologies.health.observation import observe
 from topologies.servers.closed_for_restore import FILE
+from topologies.servers.node_connections import Fleet
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
@@ -134,3 +136,23 @@ def test_a_restore_by_files_that_is_interrupted_goes_on(stack: Stack) -> None:
     assert closed_volumes(stack) == []
     restart(stack)
     assert lost(access, before) == []
+
+
+def test_a_replica_that_joins_a_shard_during_its_restore_is_opened_with_it(make: Callable[[dict[str, Any]], Stack]) -> None:
+    """A cluster moves a spare replica to the restored primary when its own replicas start late."""
+    stack = make({**SPEC, "topology": "cluster", "replicas": 2, "backup": {}})
+    access = stack.access()
+    ledger = fill(access, "kept")
+    stack.script("backup", "create").ok()
+    with Fleet(access) as fleet:
+        primary = str(fleet.links["node-1-1"].ask("CLUSTER", "MYID"))
+
+        def move_replica(_restore: object) -> None:
+            fleet.links["node-2-3"].ask("CLUSTER", "REPLICATE", primary)
+
+        code, output = restore_until(stack, "loading", move_replica, "--shard", "1")
+    assert code == 0
+    assert "node-2-3 closed to applications" in output
+    assert [node.name for node in observe(access).closed_nodes] == []
+    assert lost(access, ledger) == []
+    stack.script("verify").ok()

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from dataclasses import replace as replace_fields
+from functools import partial
 from typing import Any
 
 from topologies.backup.catalogue import shard_file
@@ -28,10 +29,11 @@ from topologies.backup.restore_files import TARGETS, VOLUME_CAPABILITIES
 from topologies.backup.run_job import StackBackups, run_job
 from topologies.converge.closed_nodes import open_nodes, telling_what_stays_closed
 from topologies.converge.converge import reach_shape
+from topologies.converge.return_to_shards import return_spare_replicas
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined, UsageError
 from topologies.health.observation import ClusterView, Observation, observe
-from topologies.health.shards import live_shards
+from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import Containers
 from topologies.monitoring.operations import noted
 from topologies.reshard.journal import discard_restored
@@ -84,10 +86,7 @@ def restore_by_files(
     Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
     backup does not fit or is damaged, and what `restoring` raises.
     """
-
-    def say(text: str) -> None:
-        report({"event": "phase", "text": text})
-
+    say = partial(_say, report)
     if access.inventory.is_on_hosts:
         raise FilesDoNotFit("the volumes of the nodes are on several machines")
     with restoring(access.inventory.stack, within_up), noted(access.inventory, "restore"), telling_what_stays_closed(access, say):
@@ -97,7 +96,7 @@ def restore_by_files(
 def _restore(
     backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, open_early: bool, shard: int | None
 ) -> FileRestoreResult:  # fmt: skip
-    began = time.monotonic()
+    began, say = time.monotonic(), partial(_say, report)
     inventory, containers = access.inventory, Containers(access.inventory)
     observation = start_nodes(access, containers)
     files, nodes = _choose_files(manifest, observation, inventory, shard)
@@ -114,15 +113,13 @@ def _restore(
         close_for_backup(
             access, containers, nodes, manifest.id, lambda: _require_unchanged(access, manifest, shard, files, given_up)
         )
-        report(
-            {"event": "phase", "text": "exchanging the files of the stopped nodes; if interrupted, run the same command again"}
-        )
+        say("exchanging the files of the stopped nodes; if interrupted, run the same command again")
         containers.kill(inventory.sentinels)
         containers.kill(nodes)
 
     def follow(event: dict[str, Any]) -> None:
         if event.get("event") == EXCHANGED:
-            report({"event": "phase", "text": "loading"})
+            say("loading")
             containers.start(primaries)
         else:
             report(event)
@@ -146,16 +143,23 @@ def _restore(
     if not open_early:
         _verify(result, manifest, access, report)  # before functions of other shards are copied to the restored ones
         result.verified_seconds = time.monotonic() - began
-    report({"event": "phase", "text": "waiting for the replicas and sentinels"})
+    say("waiting for the replicas and sentinels")
     with Fleet(access) as fleet:
-        reach_shape(fleet, access, lambda line: report({"event": "phase", "text": line}))
+        _, observation = reach_shape(fleet, access, say)
     if shard is None:
         discard_restored(access)  # a primary may refuse writes until it has replicas, and until the sentinels know it
     result.redundant_seconds = time.monotonic() - began
-    open_nodes(access, containers, replicas if open_early else nodes)
+    if shard is not None:  # while its replicas were down, the cluster may have given it one of another shard
+        nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, primaries[0].name).nodes]
+    open_nodes(access, containers, nodes)
     if not open_early:
         result.open_seconds = time.monotonic() - began
+    return_spare_replicas(access, observation, say)
     return result
+
+
+def _say(report: Report, text: str) -> None:
+    report({"event": "phase", "text": text})
 
 
 # ---- before anything is changed ---------------------------------------------------------------------------------------------

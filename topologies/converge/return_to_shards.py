@@ -1,16 +1,17 @@
-"""Returns nodes of a cluster to the shards for which they were placed on their Docker hosts.
+"""Returns nodes of a cluster to the shards for which they were made.
 
-The cluster moves replicas to primaries that have lost theirs (`cluster-allow-replica-migration`), and knows nothing of hosts: two
-copies of a shard may then share one.
+The cluster moves replicas to primaries that have lost theirs (`cluster-allow-replica-migration`), and never back. Their own
+shard then has too few, and two copies of a shard may share a Docker host.
 """
 
 from collections.abc import Callable
 
+from topologies.converge.converge import reach_shape
 from topologies.converge.wait_until_settled import await_agreement
 from topologies.errors import CheckFailed
 from topologies.health.observation import Observation, look
 from topologies.health.problems import shape_problems
-from topologies.health.shards import live_shards
+from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import Containers
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
@@ -38,12 +39,37 @@ def return_to_shards(access: Access, report: Report = print) -> None:
                 if primary is None:
                     switchover(access, to=node, report=report)
                 else:
-                    fleet.links[node].ensure_ours()
-                    fleet.links[node].ask("CLUSTER", "REPLICATE", str(fleet.links[primary].ask("CLUSTER", "MYID")))
-                    report(f"{node} becomes a replica of {primary} again")
+                    _follow(fleet, node, primary, report)
             if problem := await_agreement(fleet, containers, report):
                 raise CheckFailed(f"the stack is not as declared after nodes have returned to their shards: {problem}")
     raise CheckFailed(f"{', '.join(steps)} did not stay in the shards for which they were placed; somebody else moves replicas")
+
+
+def return_spare_replicas(access: Access, observation: Observation, report: Report) -> None:
+    """Return the replicas that shards have too many, one by one; no primary changes.
+
+    `observation` is that of a stack which has reached its shape. Raises what `reach_shape` raises.
+    """
+    with Fleet(access) as fleet:
+        for _ in access.inventory.data_nodes:
+            if (step := next_spare_return(observation, access.inventory)) is None:
+                return
+            _follow(fleet, *step, report)
+            _, observation = reach_shape(fleet, access, report)
+
+
+def _follow(fleet: Fleet, node: str, primary: str, report: Report) -> None:
+    fleet.links[node].ensure_ours()
+    fleet.links[node].ask("CLUSTER", "REPLICATE", str(fleet.links[primary].ask("CLUSTER", "MYID")))
+    report(f"{node} becomes a replica of {primary} again")
+
+
+def next_spare_return(observation: Observation, inventory: Inventory) -> tuple[str, str] | None:
+    """A moved replica whose present shard has too many, and the primary of its own shard. Pure."""
+    for name, primary in next_returns(observation, inventory).items():
+        if primary and len(live_shard_of(observation, inventory, name).replicas) > inventory.replicas:
+            return name, primary
+    return None
 
 
 def next_returns(observation: Observation, inventory: Inventory) -> dict[str, str | None]:

@@ -4,7 +4,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.unit.observations import formed, grouped, inventory_of, observed
-from topologies.converge.return_to_shards import MOST_ROUNDS, next_returns
+from topologies.converge.return_to_shards import MOST_ROUNDS, next_returns, next_spare_return
 from topologies.health.hosts import shared_hosts
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
@@ -29,3 +29,10 @@ def test_nodes_return_from_whatever_shards_they_are_in(order: list[str]) -> None
 
 def test_an_orderly_cluster_has_nothing_to_return_whoever_is_primary() -> None:
     assert next_returns(observed(STACK, formed(STACK, {2: "node-2-3"})), STACK) == {}
+
+
+def test_only_a_shard_with_too_many_replicas_gives_one_back() -> None:
+    moved = {name: f"node-{STACK.node(name).shard}-1" for name in NODES} | {"node-2-3": "node-1-1"}
+    assert next_spare_return(observed(STACK, grouped(STACK, moved)), STACK) == ("node-2-3", "node-2-1")
+    exchanged = moved | {"node-1-3": "node-2-1"}
+    assert next_spare_return(observed(STACK, grouped(STACK, exchanged)), STACK) is None
