@@ -27,6 +27,8 @@ from topologies.stack.inventory import Access, Inventory
 USER = "backup"
 WIDTH = 8
 """Most snapshots at the same time without a pause: each needs a restic of its own and a fork of its source."""
+MOST_UPLOADS = 16
+"""With a pause all snapshots begin at once, but the memory of a job is enough for so many restics only. The others wait."""
 PROGRESS_SECONDS = 1.0
 CATCH_UP_SECONDS = 0.002
 SAMPLE_BYTES = 1 << 18
@@ -54,6 +56,7 @@ class ShardSnapshots:
         self._all_begun = threading.Event()
         self._not_begun = 0
         self._lock = threading.Lock()
+        self._uploads = threading.Semaphore(MOST_UPLOADS)
 
     def take(self, fleet: Fleet, sources: Sequence[SnapshotSource]) -> None:
         """Take all snapshots. The first failure ends the others, because a part of a backup is worth nothing."""
@@ -121,7 +124,7 @@ class ShardSnapshots:
 
             chunks: Iterator[bytes | memoryview] = stream.chunks(on_first)
             head = beginning(chunks)
-            with self._repository.store(shard_file(source.shard), tags, compress=is_compressible(head)) as upload:
+            with self._uploads, self._repository.store(shard_file(source.shard), tags, compress=is_compressible(head)) as upload:
                 for chunk in chain((head,), chunks):
                     self._require_others(source)
                     checksum.update(chunk)
