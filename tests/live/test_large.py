@@ -88,3 +88,31 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
             stack.configure(shards=str(nodes // 2 - 4))
             timed("four shards fewer", stack.up())
         assert lost(stack.access(), ledger) == []
+
+
+class TestLargestWithTls:
+    """96 nodes with TLS on one engine: whenever all start, they open 9,120 encrypted links."""
+
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def largest(pytestconfig: pytest.Config, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
+        spec = {**SPEC, "shards": 48, "tls": "required", "backup": {"pause_milliseconds": 5000}}
+        spec["cluster"] = {"node_timeout_seconds": 28}  # as `plan` recommends
+        with throw_away_stack("largest", spec, tmp_path_factory.mktemp("largest"), pytestconfig) as made:
+            made.script("up").ok()
+            yield made
+
+    def test_a_backup_of_one_moment_is_restored(self, largest: Stack) -> None:
+        access = largest.access()
+        ledger = fill(access, "before")
+        largest.script("backup", "create").ok()
+        later = fill(access, "later")
+        largest.script("restore", "--replace").ok()
+        assert lost(access, ledger) == []
+        assert lost(access, later) == list(later.acknowledged)
+
+    def test_its_data_survives_down_and_up(self, largest: Stack) -> None:
+        ledger = fill(largest.access(), "kept")
+        largest.script("down").ok()
+        largest.script("up").ok()
+        assert lost(largest.access(), ledger) == []

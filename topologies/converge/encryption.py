@@ -8,7 +8,7 @@ each new one is made the new way. Ports that are not declared any more are close
 import time
 from collections.abc import Callable, Iterable, Mapping
 
-from topologies.errors import CheckFailed, ToolkitError
+from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.parameters import live_values
 from topologies.hosts.node_containers import Containers
 from topologies.plan.config_files import CERTIFICATE_FILE, CONFIG, trusted_certificates
@@ -26,6 +26,8 @@ LINK_PARAMETERS = ("tls-replication", "tls-cluster")
 WATCHED = ("port", "tls-port", *LINK_PARAMETERS)
 PROBE_SECONDS = 1.0
 RESTART_SECONDS = 15.0
+BUSY_SECONDS = 30.0
+"""Nodes of a large cluster that have just started are busy with handshakes."""
 POLL_SECONDS = 0.1
 
 
@@ -100,15 +102,19 @@ def _announce(link: Link, inventory: Inventory) -> None:
 
 
 def _all(fleet: Fleet, names: Iterable[str], do: Callable[[Link], object]) -> None:
-    """Do it on all nodes at the same time; raises the first error."""
+    """Do it on all nodes at the same time, and again on those that answer too late; raises the first error that is left."""
 
     def checked(link: Link) -> object:
         link.ensure_ours()
         return do(link)
 
-    for answer in fleet.each(checked, names).values():
-        if isinstance(answer, ToolkitError):
-            raise answer
+    deadline = time.monotonic() + BUSY_SECONDS
+    while errors := {name: one for name, one in fleet.each(checked, names).items() if isinstance(one, ToolkitError)}:
+        for error in errors.values():
+            if not isinstance(error, Unreachable) or time.monotonic() > deadline:
+                raise error
+        names = list(errors)
+        time.sleep(POLL_SECONDS)
 
 
 def _reconnect(fleet: Fleet, inventory: Inventory, names: Iterable[str]) -> list[str]:

@@ -459,6 +459,13 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
 DOUBTED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
     (
         "cluster",
+        {"shards": 48, "tls": "required", "cluster": {"node_timeout_seconds": 28}},
+        {"shards": 48, "tls": "required"},
+        "cluster.node_timeout_seconds is 5 but when all 96 nodes start together, their TLS handshakes may take longer and begin "
+        "again without end; use 28, unless the Docker hosts have many processors",
+    ),
+    (
+        "cluster",
         {"users": {"reports": "~* +@read +cluster|shards"}},
         {"users": {"reports": "~* +@read"}},
         'users.reports is "~* +@read", so cluster clients cannot find the shards; add +cluster|slots +cluster|shards',

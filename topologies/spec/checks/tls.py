@@ -1,5 +1,6 @@
 """Encryption: where it is required, and what it does not go together with."""
 
+import math
 from collections.abc import Iterator
 from ipaddress import AddressValueError, IPv4Address
 
@@ -8,11 +9,14 @@ from topologies.spec.ports_and_subnets import MAX_SHIFTED_MEMBERS, TLS_PORT_DIST
 from topologies.spec.problems import HIDDEN, SpecFinding, refuse, warn
 
 ADDRESS = "network.address"
+HANDSHAKE_SECONDS = 0.003
+"""Processor time for both ends of an encrypted link, with a margin."""
 
 
 def encryption(spec: Spec) -> Iterator[SpecFinding]:
     """TLS for every address that other machines reach, and ports for it."""
     yield from _address(spec)
+    yield from _time_for_handshakes(spec)
     if spec.tls.ca and "-----BEGIN" in spec.tls.ca:
         yield refuse("tls.ca", HIDDEN, "but names a folder, and no key belongs into a spec", "write for example /etc/pki/shop")
     elif spec.tls.ca and not spec.tls.is_on:
@@ -38,6 +42,22 @@ def rotation(spec: Spec) -> Iterator[SpecFinding]:
     if declared.ca and spec.tls.ca:
         reason = "but tls.ca names an authority of your own, which only you can replace"
         yield refuse("rotation.ca", declared.ca, reason, "remove it", "tls.ca")
+
+
+def _time_for_handshakes(spec: Spec) -> Iterator[SpecFinding]:
+    """Each node of a cluster opens a link to every other one, and opens it again when it is silent for the node time-out."""
+    if spec.topology != "cluster" or not spec.encrypts_links:
+        return
+    nodes = spec.shard_count * (spec.replica_count + 1)
+    needed = HANDSHAKE_SECONDS * nodes * (nodes - 1) / max(1, len(spec.hosts))
+    if spec.cluster.node_timeout_seconds < needed:
+        yield warn(
+            "cluster.node_timeout_seconds",
+            spec.cluster.node_timeout_seconds,
+            f"but when all {nodes} nodes start together, their TLS handshakes may take longer and begin again without end",
+            f"use {math.ceil(needed)}, unless the Docker hosts have many processors",
+            "tls.mode",
+        )
 
 
 def _address(spec: Spec) -> Iterator[SpecFinding]:
