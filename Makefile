@@ -16,7 +16,7 @@ EXAMPLES := for step in node api browser; do bash toolchain/steps/$$step.sh || e
 # Stacks are tested side by side, the longest tests first; a test whose drill could not tell is repeated alone. Interrupted after two
 # hours, like by Ctrl-C, so that stacks are removed.
 LIVE := timeout --foreground --signal=INT --kill-after=300 2h pytest -q -n 3 --dist loadscope --no-loadscope-reorder \
-	-rR --reruns 2 --only-rerun '^NoAnswer: ' --ignore tests/live/test_engine_restart.py --durations 25 \
+	-raR --reruns 2 --only-rerun '^NoAnswer: ' --ignore tests/live/test_engine_restart.py --durations 25 \
 	tests/drills/test_controls.py tests/drills tests/live
 
 .PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify test test-full soak bench lint docs
@@ -74,8 +74,8 @@ test: ## Lint, types and unit tests, then live tests on throw-away stacks; ARGS=
 test-full: ## Everything: all engines, repetitions, kills at random instants
 	@$(SETUP) all; $(EXAMPLES); $(MAKE) lint; $(ENV); \
 		pytest -q -n 2 tests/unit tests/program; \
-		$(LIVE) --full $$ARGS; \
-		pytest -q --full tests/live/test_engine_restart.py
+		$(LIVE) --full --ignore tests/live/test_large.py $$ARGS; \
+		pytest -q --full tests/live/test_large.py tests/live/test_engine_restart.py
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]
 	@$(SETUP) all; $(ENV); python -m tests.soak.run $${HOURS:+--hours "$$HOURS"} $${SEED:+--seed "$$SEED"} $${SPEC:+--spec "$$SPEC"} $$ARGS

@@ -1,4 +1,4 @@
-"""Large clusters on a small machine; part of the full run."""
+"""Large clusters on a small machine; part of the full run, with nothing beside them."""
 
 import json
 from collections.abc import Iterator
