@@ -218,7 +218,8 @@ class RepetitionJudge:
         objectives = criteria.objectives
         if criteria.waits and criteria.policy.writes == "plain":
             objectives = default_objectives(replace(criteria.policy, writes="wait-all"))
-        return self._workloads.findings(objectives.lost.get(criteria.kind, 0.0), criteria.waits, self._timeline.zero)
+        budget = objectives.lost.get(criteria.kind, 0.0)
+        return self._workloads.findings(budget, criteria.waits, self._timeline.zero, self._unavailability.outages())
 
     def _measure(self, windows: tuple[ShardWindow, ...], stalled: float) -> Measured:
         main = [window for window in windows if window.side == MAIN and window.acknowledged]

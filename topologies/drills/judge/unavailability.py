@@ -177,6 +177,11 @@ class Unavailability(SinglePassChecker):
         failed = max(failed, outage.start)
         return {"detection": (failed - outage.start) / SECOND, "election": (promoted - failed) / SECOND, **recovery}
 
+    def outages(self) -> list[tuple[int, int]]:
+        """Start and end of each outage of any shard, by the clock of the history."""
+        until = self._observed_until
+        return [(one.start, one.end or until) for writes in self._writes.values() for one in writes.times.outages()]
+
     def still_refusing_seconds(self) -> float:
         """For how long shards on the main side had refused writes when the load ended; 0 if all accepted them again."""
         until = self._observed_until

@@ -158,11 +158,12 @@ def judge(facts: Facts) -> Finding:
         outcomes = [unknown("stale", "nothing could be read")]
     else:
         per_second = most_per_second(missing_loads)
+        missing = f"up to {per_second} loads per second of a row that does not exist"
         text = f"{plural(len(too_old), 'read')} older than {MAX_AGE_SECONDS:g} s, oldest {oldest:.2f} s"
         outcomes = [
             limit("stale", 0, len(too_old), text),
             limit("loads at once", 1, most, f"up to {most} loads of one row at once, without a fault"),
-            limit("loads of what is not there", MAX_MISSING_LOADS, per_second, f"up to {per_second} per second and row", "/s"),
+            limit("loads of what is not there", MAX_MISSING_LOADS, per_second, missing, "/s"),
             measured("loads at once in a fault", most_in_fault, f"up to {most_in_fault} loads of one row at once in a fault"),
         ]
         if unread or not finals:

@@ -201,7 +201,7 @@ def stuck_locks(facts: Facts, holds: Sequence[Event]) -> list[str]:
     last_held: dict[str, int] = defaultdict(int)
     for hold in holds:
         last_held[hold.subject] = max(last_held[hold.subject], hold.end)
-    healthy_since = max((end for _, end in (*facts.faults, *facts.stalls)), default=0)
+    healthy_since = max((end for _, end in facts.disturbances), default=0)
     return sorted(lock for lock, end in last_held.items() if facts.stopped - max(end, healthy_since) > STUCK_SECONDS * SECOND)
 
 

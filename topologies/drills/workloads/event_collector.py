@@ -67,7 +67,7 @@ class EventCollector(SinglePassChecker):
         elif record.shard in self._two_primaries_since:
             self._two_primaries.append((self._two_primaries_since.pop(record.shard), record.at))
 
-    def findings(self, loss_budget: "Budget", waits: bool, zero: int) -> tuple[Finding, ...]:
+    def findings(self, loss_budget: "Budget", waits: bool, zero: int, outages: Sequence[Interval] = ()) -> tuple[Finding, ...]:
         """What became of every workload; the time lines count from `zero`."""
         faults = [*self._faults, *((begin, self._latest) for begin in self._open_faults.values())]
         two_primaries = [*self._two_primaries, *((begin, self._latest) for begin in self._two_primaries_since.values())]
@@ -78,7 +78,7 @@ class EventCollector(SinglePassChecker):
             events = sorted(self._events[name], key=lambda event: event.start)
             tallies = self._tallies[name]
             complete = len(tallies) == self._sides and sum(tallies) == len(events)
-            finding = WORKLOADS[name].examine(Facts(events, faults, loss_budget, waits, complete, stopped, self._stalls))
+            finding = WORKLOADS[name].examine(Facts(events, faults, loss_budget, waits, complete, stopped, self._stalls, outages))
             details = finding.details
             if not complete:
                 missing = "what was left at the end could not be read"

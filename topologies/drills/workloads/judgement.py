@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from topologies.drills.events import Event
@@ -25,7 +26,7 @@ class Facts:
     A fault lasts until it is healed, and until no two nodes of a shard claim to be primary. `loss_budget` is how many
     seconds of writes topology and policy may lose around this kind of fault. `waits`: the application waits for every
     replica. `complete`: no event is missing. `stopped` is the end of the load, `stalls` are the times in which the machine
-    stood still.
+    stood still, `outages` those in which a shard refused writes.
     """
 
     events: Sequence[Event]
@@ -35,6 +36,13 @@ class Facts:
     complete: bool = True
     stopped: int = 0
     stalls: Sequence[Interval] = ()
+    outages: Sequence[Interval] = ()
+
+    @cached_property
+    def disturbances(self) -> tuple[Interval, ...]:
+        """Faults, stalls, and outages that outlast a fault: a cluster takes writes only seconds after its nodes have started."""
+        lasting = ((since, until) for since, until in self.outages if any(since <= end < until for _, end in self.faults))
+        return (*self.faults, *self.stalls, *lasting)
 
     def of(self, *verbs: str) -> list[Event]:
         return [event for event in self.events if event.verb in verbs]
@@ -47,8 +55,8 @@ class Facts:
         return any(begin - before * SECOND <= moment <= end + after * SECOND for begin, end in self.faults)
 
     def near_disturbance(self, moment: int, after: float) -> bool:
-        """Whether a moment lies in a fault or a stall of the machine, or at most so many seconds after one."""
-        return any(begin <= moment <= end + after * SECOND for begin, end in (*self.faults, *self.stalls))
+        """Whether a moment lies in a disturbance, or at most so many seconds after one."""
+        return any(begin <= moment <= end + after * SECOND for begin, end in self.disturbances)
 
     def stalled_seconds(self, until: int, seconds: float) -> float:
         """How long the machine stood still in the `seconds` before `until`; a stall that reaches into them counts in full."""

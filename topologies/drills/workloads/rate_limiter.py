@@ -123,7 +123,7 @@ def judge(facts: Facts, count: "Count", most_allowed: int) -> Finding:
 
 def locked_out_names(facts: Facts, admitted: Mapping[str, Sequence[Event]]) -> list[str]:
     """Names that were refused but never admitted in the last LOCKED_OUT_SECONDS of the load, away from faults."""
-    since = max([facts.stopped - int(LOCKED_OUT_SECONDS * SECOND), *(end for _, end in (*facts.faults, *facts.stalls))])
+    since = max([facts.stopped - int(LOCKED_OUT_SECONDS * SECOND), *(end for _, end in facts.disturbances)])
     if facts.stopped - since < 2 * WINDOW_SECONDS * SECOND:
         return []
     refused = {event.subject for event in facts.of("refuse") if event.start > since}

@@ -64,6 +64,14 @@ def test_asking_again_and_again_for_what_is_not_there_is_found() -> None:
     assert broken(judged("cache-aside", [*WRITES[:1], read, FINAL, *often])) == {"loads of what is not there"}
 
 
+@pytest.mark.parametrize(("outage", "is_excused"), [((6, 11), True), ((6, 7), False), ((9, 11), False)])
+def test_instances_may_ask_the_database_until_the_stack_is_back_from_a_fault(outage: tuple[int, int], is_excused: bool) -> None:
+    often = [event("load", "ghost", 10.5 + n / 10) for n in range(6)]
+    events = [*WRITES[:1], event("read", "row", 2, value=1), FINAL, *often]
+    finding = judged("cache-aside", events, FAULT, outages=[tuple(map(ns, outage))])
+    assert (finding.verdict is Verdict.TRUE) == is_excused
+
+
 def test_loads_are_told_before_during_and_after() -> None:
     loads = [event("load", "row", at, at + 0.01) for at in (1.2, 2.2, 5.1, 5.4, 5.7, 6.1, 6.4, 10)]
     finding = judged("cache-aside", [*WRITES, *loads, event("read", "row", 19, value=2), FINAL], FAULT)
