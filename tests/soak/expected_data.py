@@ -31,24 +31,28 @@ class ExpectedData:
     """In the order of their deletion."""
     backups: list[Written] = field(default_factory=list)
     """For each backup what it must contain."""
-    undecided: list[set[str]] = field(default_factory=list)
+    undecided: list[Written] = field(default_factory=list)
     """For each backup what was written while it was made."""
 
     def add(self, written: Written) -> None:
         self.present |= written
         self._remember_absent(self.absent)
 
-    def backed_up(self, before: Written, meanwhile: Collection[str]) -> None:
+    def backed_up(self, before: Written, meanwhile: Written) -> None:
         """A backup was made: it has `before`, and nobody knows how much of `meanwhile`."""
         self.backups.append(before)
-        self.undecided.append(set(meanwhile))
+        self.undecided.append(meanwhile)
 
-    def restored(self, number: int) -> None:
-        """The data is that of a backup again (the first one is 1)."""
+    def restored(self, number: int) -> Written:
+        """The data is that of a backup again (the first one is 1).
+
+        Returns what was written while it was made. `add` those of them that are there, because later backups have them, too.
+        """
         content = self.backups[number - 1]
         gone = [key for key in (*self.absent, *self.present) if key not in self.undecided[number - 1]]
         self.present = dict(content)
         self._remember_absent(gone)
+        return self.undecided[number - 1]
 
     def oldest(self) -> list[str]:
         """Keys to delete."""

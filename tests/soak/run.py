@@ -192,7 +192,7 @@ class Soak:
             data.backed_up(before, meanwhile)
             self._backups.append(json.loads(result.output)["id"])
         if command[0] == "restore":
-            data.restored(int(command[2]))
+            meanwhile |= data.restored(int(command[2]))
             remove_leftover_keys(self._access)  # a drill may have run while the backup was made
         self._compare(Meanwhile(meanwhile, may_be_lost))
         self._look_at_resources()

@@ -27,6 +27,18 @@ def test_a_restore_brings_the_content_of_its_backup_back() -> None:
     assert len(expected.contradictions(data("b"), Meanwhile())) == 1
 
 
+def test_what_a_backup_has_of_the_writes_during_it_belongs_to_backups_after_its_restore() -> None:
+    expected = ExpectedData(data("a"))
+    expected.backed_up(data("a"), data("during"))
+    expected.add(data("during"))
+    expected.backed_up(dict(expected.present), {})
+    expected.add(expected.restored(1))
+    expected.backed_up(dict(expected.present), {})
+    expected.restored(2)
+    expected.restored(3)
+    assert expected.contradictions(data("a", "during"), Meanwhile()) == {}
+
+
 def test_deleted_keys_must_not_come_back() -> None:
     expected = ExpectedData(data("a", "b"))
     expected.deleted(["a"])
