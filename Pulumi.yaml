@@ -7,4 +7,4 @@ runtime:
     virtualenv: .venv
 backend:
   # Where env.sh keeps the state, too. Without it Pulumi would use its cloud service; PULUMI_BACKEND_URL names another backend.
-  url: file://~/.local/state/redis-topologies/pulumi
+  url: file://~/.local/state/redis-topologies/pulumi?metadata=skip

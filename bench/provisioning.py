@@ -20,6 +20,7 @@ from topologies.plan.nodes import Plan, make_plan
 from topologies.spec.fields_and_defaults import Spec
 from topologies.stack import pulumi
 from topologies.stack.inventory import Access
+from topologies.stack.ownership import local_backend
 from topologies.temporary_stack import temporary_stack
 
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
@@ -109,7 +110,7 @@ def _with_minimal_program() -> float:
         }
         file = Path(folder) / "plan.json"
         file.write_text(json.dumps({**settings, "nodes": nodes}))
-        environment = {"PLAN": str(file), "PULUMI_BACKEND_URL": f"file://{folder}", "PULUMI_CONFIG_PASSPHRASE": "bench"}
+        environment = {"PLAN": str(file), "PULUMI_BACKEND_URL": local_backend(Path(folder)), "PULUMI_CONFIG_PASSPHRASE": "bench"}
 
         own = {name: value for name, value in os.environ.items() if name != "PULUMI_CONFIG_PASSPHRASE_FILE"} | environment
 

@@ -26,6 +26,7 @@ from topologies.paths import IS_CHECKOUT, PROJECT_FOLDER
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import other_project, pulumi
 from topologies.stack.inventory import Access, parse_access
+from topologies.stack.ownership import local_backend
 from topologies.stack.runs import is_dead, this_run
 from topologies.stack.stack_config import PROJECT
 
@@ -140,7 +141,7 @@ def _stack_file(name: str) -> Path:
 
 
 def _backend(folder: Path) -> dict[str, str]:
-    return {"PULUMI_BACKEND_URL": f"file://{folder}/state"}
+    return {"PULUMI_BACKEND_URL": local_backend(folder / "state")}
 
 
 def _remove_files(name: str) -> None:

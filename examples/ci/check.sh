@@ -15,7 +15,7 @@ shift 2
 reports="$PWD/reports" work="$(mktemp -d)"
 before="$work/before/$project" after="$work/after/$project"
 mkdir -p "$reports" "$work/state"
-export PULUMI_BACKEND_URL="file://$work/state" PULUMI_CONFIG_PASSPHRASE=ci PULUMI_SKIP_UPDATE_CHECK=true
+export PULUMI_BACKEND_URL="file://$work/state?metadata=skip" PULUMI_CONFIG_PASSPHRASE=ci PULUMI_SKIP_UPDATE_CHECK=true
 export REDIS_TOPOLOGIES_STRICT=1 # a warning, for example of a weak quorum, fails the check
 
 pulumi_in() { (cd "$1" && pulumi "${@:2}" --stack ci --non-interactive --color never); }

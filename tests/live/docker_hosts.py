@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack, throw_away_stack, worker_number
 from topologies.hosts.docker_client import DEFAULT_ADDRESS
 
 SCRIPT = ROOT / "tests/live/three_hosts.sh"
 NAMES = {"container": "{{.Names}}", "volume": "{{.Name}}"}
-ENVIRONMENT = os.environ.get("THREE_HOSTS", "0")
-"""Two of them can be on one machine: see the script."""
+ENVIRONMENT = int(os.environ.get("THREE_HOSTS", "0")) + worker_number()[0]
+"""Each test process has hosts of its own; a second run on the same machine needs a higher THREE_HOSTS."""
 ADDRESSES = {name: f"10.99.{ENVIRONMENT}.1{number}" for number, name in enumerate("abcd", start=1)}
 FOUR_HOSTS = {name: {"docker": f"tcp://{address}:2376", "address": address} for name, address in ADDRESSES.items()}
 HOSTS = {name: FOUR_HOSTS[name] for name in "abc"}
@@ -50,7 +50,7 @@ class Machines:
         return {"DOCKER_CERT_PATH": str(folder), "DOCKER_TLS_VERIFY": "1", "DOCKER_HOST": local, **authorities}
 
     def tell(self, *words: str) -> None:
-        env = {**os.environ, "HOSTS_COUNT": str(self._count)}
+        env = {**os.environ, "HOSTS_COUNT": str(self._count), "THREE_HOSTS": str(ENVIRONMENT)}
         subprocess.run(["bash", str(SCRIPT), *words, str(self._folder)], check=True, stdin=subprocess.DEVNULL, env=env)
 
     @property
@@ -58,7 +58,8 @@ class Machines:
         """Options of the drill `lose-host` that cut the power of a host and give it back."""
         number = f"$(echo {{host}} | tr {''.join(ADDRESSES)} 1234)"
         commands = {"off": f"lose {number}", "on": f"restart {number}"}
-        return [f"--power-{switch}=bash {SCRIPT} {words} {self._folder} >/dev/null 2>&1" for switch, words in commands.items()]
+        script = f"THREE_HOSTS={ENVIRONMENT} bash {SCRIPT}"
+        return [f"--power-{switch}={script} {words} {self._folder} >/dev/null 2>&1" for switch, words in commands.items()]
 
     def names(self, host: str, kind: str, *options: str) -> list[str]:
         """Names of the containers or volumes on a host."""

@@ -32,6 +32,7 @@ from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of
 from topologies.servers.node_connections import Fleet
@@ -39,7 +40,7 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.load import load_spec
 from topologies.spec.ports_and_subnets import default_subnet
 from topologies.stack.inventory import Access, parse_access
-from topologies.stack.ownership import owner_id
+from topologies.stack.ownership import local_backend, owner_id
 from topologies.temporary_stack import remove_abandoned
 
 ROOT = Path(__file__).resolve().parent.parent.parent
@@ -50,6 +51,7 @@ PROJECT = "redis-topologies"
 COMMAND_SECONDS = 300
 FAILURES = pytest.StashKey[int]()
 TAIL_CHARACTERS = 6000
+NETWORK_STAYS = "timeout while waiting for state to become 'removed'"
 
 
 class NoAnswer(AssertionError):
@@ -172,10 +174,12 @@ class Stack:
     spec: Path
     settings: dict[str, str] = field(default_factory=dict)
     extra_env: dict[str, str] = field(default_factory=dict)
+    miscounted: set[str] = field(default_factory=set)
+    """Names of its empty networks that Docker refuses to remove."""
 
     @property
     def backend(self) -> str:
-        return f"file://{self.folder / 'state'}"
+        return local_backend(self.folder / "state")
 
     @property
     def owner(self) -> str:
@@ -256,7 +260,21 @@ class Stack:
         return self._on_stack("preview", *arguments)
 
     def destroy(self, *arguments: str) -> Result:
-        return self._on_stack("destroy", "--yes", "--skip-preview", *arguments)
+        """`pulumi destroy`. When Docker has miscounted the stack's network, `make down` follows, as the guide says."""
+        result = self._on_stack("destroy", "--yes", "--skip-preview", *arguments)
+        if result.code != ExitCode.OK and NETWORK_STAYS in result.text and not self.containers():
+            self._remove_networks()
+            if self.miscounted:
+                return self.script("down")
+        return result
+
+    def _remove_networks(self) -> None:
+        for network in engine().api.networks(filters=self._labels()):
+            with contextlib.suppress(APIError):
+                try:
+                    remove_network(engine(), network["Id"])
+                except NetworkInUse as refusal:
+                    self.miscounted |= set() if refusal.containers else {network["Name"]}
 
     def script(self, name: str, *arguments: str, seconds: float = COMMAND_SECONDS, text: str | None = None) -> Result:
         """Run `scripts/NAME.py --stack …` as its users do, with `text` on its standard input."""
@@ -321,7 +339,10 @@ class Stack:
         return {"label": [f"{LABEL}.stack={self.name}", f"{LABEL}.owner={self.owner}"]}
 
     def leftovers(self) -> list[str]:
-        """Everything on the engine that has this stack's name, by itself or in one of our labels, whoever made it."""
+        """Everything on the engine that has this stack's name, by itself or in one of our labels, whoever made it.
+
+        Without networks that Docker has miscounted: nobody can remove them.
+        """
         # The plain lists: those of the SDK ask again for each object, and others' objects may be gone by then.
         api, prefix = engine().api, f"redis-{self.name}"
         found = [(entry["Names"][0].lstrip("/"), entry["Labels"]) for entry in api.containers(all=True)]
@@ -330,6 +351,7 @@ class Stack:
         return sorted(
             name
             for name, own in found
+            if name not in self.miscounted
             if name == prefix or name.startswith(f"{prefix}-") or self.name in {(own or {}).get(label) for label in labels}
         )
 
@@ -380,10 +402,7 @@ class Stack:
             with contextlib.suppress(NotFound, APIError):
                 client.volumes.get(name).remove()
         self.remove_backups()
-        # The configuration volume and the network carry the stack's name.
-        for network in client.networks.list(filters=self._labels()):
-            with contextlib.suppress(NotFound, APIError):
-                network.remove()
+        self._remove_networks()
         with contextlib.suppress(NotFound, APIError):
             client.volumes.get(f"redis-{self.name}-config").remove()
         for purpose in ("rehearsal", "elsewhere"):
@@ -424,7 +443,7 @@ def throw_away_stack(
         yield stack
     finally:
         if config is not None and config.getoption("--keep-failed") and failure_count(config) > failures:
-            print(f"kept: PULUMI_BACKEND_URL={stack.backend} PULUMI_CONFIG_PASSPHRASE_FILE={home}/passphrase stack {name}")
+            print(f"kept: PULUMI_BACKEND_URL='{stack.backend}' PULUMI_CONFIG_PASSPHRASE_FILE={home}/passphrase stack {name}")
             stack.note_file.unlink(missing_ok=True)
         else:
             stack.remove()

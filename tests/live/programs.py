@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.live.harness import engine
+from topologies.stack.ownership import local_backend
 
 IMAGE = "redis-topologies/node:redis-8.0"
 SECONDS = 300
@@ -45,7 +46,7 @@ class Program:
 def own_backend(folder: Path) -> dict[str, str]:
     """An environment with a new backend in a folder, and a new passphrase."""
     (folder / "state").mkdir()
-    env = {**os.environ, "PULUMI_BACKEND_URL": f"file://{folder}/state", "PULUMI_CONFIG_PASSPHRASE": secrets.token_hex(16)}
+    env = {**os.environ, "PULUMI_BACKEND_URL": local_backend(folder / "state"), "PULUMI_CONFIG_PASSPHRASE": secrets.token_hex(16)}
     env.pop("PULUMI_CONFIG_PASSPHRASE_FILE", None)
     return env
 

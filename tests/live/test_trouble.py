@@ -121,6 +121,25 @@ def test_a_container_of_the_same_name_that_is_not_ours_is_never_taken_over(stack
     nothing_was_made(stack)
 
 
+@pytest.mark.full
+def test_a_network_that_an_application_still_uses_stays_and_is_used_again(stack: Stack) -> None:
+    stack.up().ok()
+    access = stack.access()
+    ledger, network = fill(access, "kept", 100), access.inventory.network.name
+    image = "redis-topologies/node:redis-8.0"
+    application = engine().containers.run(image, ["600"], entrypoint="sleep", network=network, detach=True)
+    try:
+        stack.script("down").ok().says(f"is still used by {application.name}", "kept the volumes")
+        assert stack.containers() == []
+        assert lost(comes_up_after_all(stack), ledger) == []
+        stack.script("down", "--data", "delete").ok()
+        assert stack.leftovers() == [network]
+    finally:
+        application.remove(force=True)
+    stack.script("down").ok()
+    nothing_was_made(stack)
+
+
 # ---- interrupted updates -------------------------------------------------------------------------------------------------
 
 
@@ -197,6 +216,12 @@ def test_a_pulumi_killed_while_it_replaces_nodes_loses_no_data(stack: Stack) -> 
 
 
 # ---- names, passphrases, specs --------------------------------------------------------------------------------------------
+
+
+def test_the_state_has_no_files_that_pulumi_empties_while_it_writes(standing: Stack) -> None:
+    """Commands beside an update failed with `failed to load checkpoint: EOF`."""
+    assert list((standing.folder / "state").rglob(f"{standing.name}.json"))
+    assert list((standing.folder / "state").rglob("*.attrs")) == []
 
 
 def test_a_wrong_passphrase_is_said_to_be_wrong(standing: Stack) -> None:

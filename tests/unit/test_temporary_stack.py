@@ -16,6 +16,7 @@ from topologies.hosts import owned_objects
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
+from topologies.stack.ownership import local_backend
 from topologies.stack.runs import this_run
 from topologies.temporary_stack import copied_spec, new_name, processes_of, remove_abandoned
 
@@ -70,7 +71,7 @@ def make_files(stack_files: Path, name: str, run: str) -> Path:
 @pytest.fixture
 def child(stack_files: Path) -> Iterator[subprocess.Popen[bytes]]:
     """A process that Pulumi started for a temporary stack, whose run has died since."""
-    backend = f"file://{stack_files}/temporary/shop-rehearsal-123456/state"
+    backend = local_backend(stack_files / "temporary/shop-rehearsal-123456/state")
     process = subprocess.Popen(["sleep", "60"], env={**os.environ, "PULUMI_BACKEND_URL": backend})
     yield process
     process.kill()

@@ -20,6 +20,7 @@ from topologies.health.cluster_problems import line_problem, view_differences
 from topologies.health.observation import NodeState, Observation
 from topologies.health.slots import ClusterSlots, cluster_slots
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, normalise, slot_total, uncovered
+from topologies.spec.tls_settings import SECONDS_PER_LINK
 from topologies.stack.inventory import Inventory, NodeEntry
 
 HURRIED_TIMEOUT_MS = 500
@@ -31,8 +32,8 @@ HURRIED_MS_PER_NODE = 20
 MOST_HANDSHAKES = 8
 """Introductions that a node takes part in at the same time. Those that take longer than the node time-out fail and are repeated,
 so 96 nodes on two processors that all meet at once never form a cluster."""
-MEETING_MS_PER_LINK = 6
-"""The node time-out of a new cluster, for each link between two nodes: three times the processor time of a TLS handshake.
+MEETING_MS_PER_LINK = round(2 * 1000 * SECONDS_PER_LINK)
+"""The node time-out of a new cluster, for each link between two nodes: twice what `plan` recommends for a restart.
 
 Gossip opens all links at once. A node opens one again when it stays silent for the time-out, so with less the handshakes of 96
 nodes on two processors never end.

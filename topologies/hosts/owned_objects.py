@@ -15,6 +15,7 @@ from typing import Any, Literal
 from docker.errors import APIError, NotFound
 
 from topologies.errors import CheckFailed
+from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.stack.runs import is_dead, this_run
 
 PURPOSE = "redis-topologies.purpose"
@@ -89,18 +90,19 @@ def _remove(client: Any, purpose: str, stack: str, wanted: Callable[[str], bool]
     left, deadline = list(chosen), time.monotonic() + REMOVAL_SECONDS
     while True:
         problems = _removal_problems(client, left)
-        if not problems:
-            return chosen
+        # An empty network that Docker has miscounted is in nobody's way. A run after the engine's next start removes it.
+        if all(isinstance(problem, NetworkInUse) and not problem.containers for problem in problems.values()):
+            return [one for one in chosen if one not in problems]
         if time.monotonic() > deadline:
-            listed = "; ".join(f"{one.kind} {one.name}: {problem}" for one, problem in problems.items())
+            listed = "; ".join(f"{one.kind} {one.name}: {_reason(problem)}" for one, problem in problems.items())
             raise CheckFailed(f"what was made for a {purpose} of stack {stack} cannot be removed: {listed}")
         left = list(problems)
         time.sleep(POLL_SECONDS)
 
 
-def _removal_problems(client: Any, objects: Sequence[OwnedObject]) -> dict[OwnedObject, str]:
+def _removal_problems(client: Any, objects: Sequence[OwnedObject]) -> dict[OwnedObject, Exception]:
     """Remove objects, several at a time, containers before what they use; returns why some cannot be removed now."""
-    problems: dict[OwnedObject, str] = {}
+    problems: dict[OwnedObject, Exception] = {}
     with ThreadPoolExecutor(AT_ONCE) as pool:
         for kind in ("container", "network", "volume"):
             several = [one for one in objects if one.kind == kind]
@@ -109,17 +111,21 @@ def _removal_problems(client: Any, objects: Sequence[OwnedObject]) -> dict[Owned
     return problems
 
 
-def _removal_problem(client: Any, found: OwnedObject) -> str | None:
+def _removal_problem(client: Any, found: OwnedObject) -> Exception | None:
     """Remove an object; returns why that is not possible now."""
     try:
         if found.kind == "container":
             client.api.remove_container(found.id, force=True, v=True)
         elif found.kind == "network":
-            client.api.remove_network(found.id)
+            remove_network(client, found.id)
         else:
             client.api.remove_volume(found.id)
     except NotFound:
         return None
-    except APIError as error:
-        return str(error.explanation or error)
+    except (APIError, NetworkInUse) as error:
+        return error
     return None
+
+
+def _reason(problem: Exception) -> str:
+    return str(problem.explanation or problem) if isinstance(problem, APIError) else str(problem)

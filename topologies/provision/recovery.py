@@ -18,6 +18,7 @@ from topologies.hosts import owned_objects
 from topologies.hosts.agent_engine import agent_elsewhere, this_engine
 from topologies.hosts.copy_to_volume import VOLUME_WRITER
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.remove_network import remove_network
 from topologies.hosts.volume_files import VOLUME_READER
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.parameter_trial import PARAMETER_TRIAL
@@ -284,7 +285,7 @@ def _loss(client: docker.DockerClient, node: StackObject) -> str | None:
 def _remove(client: docker.DockerClient, found: StackObject) -> None:
     try:
         if found.kind == "network":
-            client.api.remove_network(found.id)
+            remove_network(client, found.id)
             return
         container = client.containers.get(found.id)
         if container.status == "running":

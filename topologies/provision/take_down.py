@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import product
 from typing import Any, Literal
 
 import docker
@@ -15,11 +16,22 @@ from topologies.health.observation import Observation, look
 from topologies.health.shards import live_shards
 from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
 from topologies.hosts.node_containers import Containers
+from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.migration.release import give_up, require_complete_source
 from topologies.package_commands import PROGRAM
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.provision.bring_up import finish
-from topologies.provision.recovery import VOLUME_TYPE, StackState, open_engines, recover, remove_unknown, volumes_of
+from topologies.provision.recovery import (
+    CREDENTIALS_TYPE,
+    PROVIDER_TYPE,
+    VOLUME_TYPE,
+    StackState,
+    labels_of,
+    open_engines,
+    recover,
+    remove_unknown,
+    volumes_of,
+)
 from topologies.servers.node_connections import Fleet
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import pulumi, stack_config
@@ -27,9 +39,11 @@ from topologies.stack.lock import RESTORE, alone, require_none
 from topologies.stack.other_project import COMPONENT_TYPE
 
 Data = Literal["keep", "delete"]
-PROVIDER_TYPE = "pulumi:providers:docker"
+NETWORK_TYPE = "docker:index/network:Network"
 HOST_PROVIDER_TYPE = f"{COMPONENT_TYPE}${PROVIDER_TYPE}"
 """In the URNs of the providers for the hosts of a spec; a stack without `hosts` uses that of the program."""
+LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
+"""Types of resources that exist in the state alone."""
 
 
 def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
@@ -48,8 +62,10 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
             require_complete_source(stack)
             if data == "keep":
                 _require_files(stack, f"make down STACK={stack} DATA=delete")
-            code = finish(pulumi.run_in_terminal(["destroy", "--yes", *options], stack), "down", stack)
-            if code != ExitCode.OK:
+            code = pulumi.run_in_terminal(["destroy", "--yes", *options], stack)
+            if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.export(stack), engines, {stack: None}):
+                code = ExitCode.OK
+            if finish(code, "down", stack) != ExitCode.OK:
                 return code
             if data == "keep" and (gone := sorted({*before} - {*volumes_of(engines, stack)})):
                 print(f"down: deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
@@ -98,10 +114,45 @@ def take_down_other_program(data: Data, options: Sequence[str] = ()) -> int:
         if data == "keep":
             _require_files(stack, f"{PROGRAM} down --data delete")
     code = pulumi.run_in_other_project(["destroy", "--yes", *options])
+    if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.state_of_program(), engines, created.owners):
+        code = ExitCode.OK
     if code == ExitCode.OK:
         for stack, owner in created.owners.items():
             _handle_volumes(engines, stack, data, owner)
     return code
+
+
+def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
+    """Ids of the networks in a state; none when it has anything else to remove, apart from providers and passwords."""
+    resources = (exported.get("deployment") or {}).get("resources") or ()
+    left = [one for one in resources if one.get("id") and not one["type"].startswith(LEAVE_NOTHING)]
+    return {one["id"] for one in left} if all(one["type"] == NETWORK_TYPE for one in left) else set()
+
+
+def _is_down_but_for_networks(
+    exported: Mapping[str, Any], engines: Sequence[docker.DockerClient], owners: Mapping[str, str | None]
+) -> bool:
+    """Whether a `pulumi destroy` that failed has left only networks of these stacks that Docker refuses to remove; says why.
+
+    They stay in the state, so the next `up` uses them again.
+    """
+    left = remaining_networks(exported)
+    refusals: dict[str, NetworkInUse] = {}
+    for client, (stack, owner) in product(engines, owners.items()):
+        for network in client.api.networks(filters=labels_of(stack, owner)):
+            try:
+                if network["Id"] in left:
+                    remove_network(client, network["Id"])
+            except NetworkInUse as refusal:
+                refusals[network["Id"]] = refusal
+            except APIError:  # Pulumi has shown the same error
+                return False
+    if not left or left != refusals.keys():
+        return False
+    for reason in refusals.values():
+        print(f"down: all nodes are gone, but {reason}")
+    print("down: the next `up` uses that network again; the next `down` removes it when it is free")
+    return True
 
 
 def _end_migration(stack: str) -> None:

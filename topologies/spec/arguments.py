@@ -200,7 +200,7 @@ class NetworkArgs(TypedDict, total=False):
     address: str
     """address of the Docker host on which ports are published; others than loopback need TLS"""
     port_base: int | None
-    """published port = port_base + last part of the address"""
+    """published port = port_base + last part of the address; with TLS, 120 more from the 25th shard on"""
 
 
 class RdbArgs(TypedDict, total=False):

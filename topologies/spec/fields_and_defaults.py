@@ -153,7 +153,11 @@ class NetworkSpec(_Model):
     address: str = Field(
         "127.0.0.1", description="address of the Docker host on which ports are published; others than loopback need TLS"
     )
-    port_base: int | None = Field(None, ge=1024, description="published port = port_base + last part of the address")
+    port_base: int | None = Field(
+        None,
+        ge=1024,
+        description="published port = port_base + last part of the address; with TLS, 120 more from the 25th shard on",
+    )
 
 
 class HostSpec(_Model):

@@ -5,6 +5,8 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 
 TlsMode = Literal["off", "preferred", "required"]
+SECONDS_PER_LINK = 0.003
+"""Processor time for both ends of an encrypted link, with a margin."""
 
 
 def section_of(value: Any) -> Any:

@@ -17,6 +17,9 @@ from topologies.errors import Unreachable
 from topologies.paths import PROJECT_FOLDER
 
 FILE_SCHEME = "file://"
+WITHOUT_METADATA = "?metadata=skip"
+"""Ends the URL of a local backend. Otherwise Pulumi empties and rewrites a file NAME.json.attrs with each write of the state, and
+cannot read the state meanwhile; after a kill in that moment, never again."""
 CLOUD_SERVICE = "https://api.pulumi.com"
 OWNER_LENGTH = 12
 IDENTITY_FILE = Path(".pulumi") / "redis-topologies-id"
@@ -42,6 +45,11 @@ def _last_login() -> str | None:
     except (OSError, ValueError):
         return None
     return str(found) if found else None
+
+
+def local_backend(folder: Path) -> str:
+    """The URL of a backend in a folder."""
+    return f"{FILE_SCHEME}{folder}{WITHOUT_METADATA}"
 
 
 def backend_folder(url: str) -> Path | None:

@@ -22,7 +22,7 @@ from topologies.stack import other_project
 from topologies.stack.absent_hosts import absent_hosts, excluded, resources_on
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.lock import alone, require_none
-from topologies.stack.ownership import backend_url
+from topologies.stack.ownership import WITHOUT_METADATA, backend_url
 from topologies.stack.pulumi_processes import locks_of, require_dead
 from topologies.stack.stack_config import PROJECT
 
@@ -271,6 +271,16 @@ def error_of(text: str, stack: str) -> ToolkitError:
         return NoStack(f"there is no stack {stack} in {backend_url()}; run `make up STACK={stack}`")
     if "currently locked" in text or "Another update is currently in progress" in text:
         return Busy(f"another Pulumi process changes stack {stack}; wait until it has ended, then try again")
+    return _backend_error(text, stack)
+
+
+def _backend_error(text: str, stack: str) -> ToolkitError:
+    if "failed to load checkpoint: EOF" in text:
+        return Busy(
+            f"the state of stack {stack} is being written, or Pulumi was killed while it wrote it. Try again; if that does not "
+            f"help, delete the empty files *.attrs in the backend's folder. To prevent it, end the backend's URL with "
+            f"{WITHOUT_METADATA}"
+        )
     if "could not open bucket" in text or "connection refused" in text or "no such host" in text:
         return Unreachable(f"the Pulumi backend {backend_url()} does not answer: {text}")
     return ToolkitError(f"Pulumi failed on stack {stack}: {text or 'it gave no reason'}")

@@ -4,6 +4,7 @@ from itertools import count
 
 from redis.crc import key_slot
 
+from topologies.health.cluster_problems import SPREAD
 from topologies.servers.application_client import TopologyClient
 from topologies.servers.replies import (
     SLOT_COUNT,
@@ -79,7 +80,9 @@ def test_as_many_primaries_serve_slots_as_there_are_shards(data_node: Subject, i
 def test_every_primary_has_its_declared_number_of_replicas(data_node: Subject, inventory: Inventory) -> None:
     nodes = view(data_node)
     following = {node.node_id: [other for other in nodes if other.primary_id == node.node_id] for node in nodes if node.slots}
-    assert {name: len(replicas) for name, replicas in following.items()} == dict.fromkeys(following, inventory.replicas)
+    counts = {name: len(replicas) for name, replicas in following.items()}
+    remedy = f"if the cluster has moved a replica, this returns it: {SPREAD.format(stack=inventory.stack)}"
+    assert counts == dict.fromkeys(following, inventory.replicas), remedy
 
 
 def test_no_two_primaries_share_an_epoch(data_node: Subject) -> None:

@@ -1,6 +1,6 @@
 """Only objects with our labels are removed, and those of another run only when that run is dead."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pytest
@@ -62,6 +62,34 @@ def test_only_the_objects_of_dead_runs_are_abandoned() -> None:
     engine.removed.clear()
     remove_own(engine, "rehearsal", "shop")
     assert engine.removed == ["c1", "n1", "v1"]
+
+
+class EngineWithNetworkInUse(Engine):
+    """It refuses to remove networks, and lists `attached` containers in them."""
+
+    def __init__(self, *objects: Mapping[str, str], attached: Sequence[str]) -> None:
+        super().__init__(*objects)
+        self.attached = attached
+
+    def remove_network(self, name: str) -> None:
+        raise APIError("403", explanation=f"error while removing network: network {name} id 5f has active endpoints")
+
+    def inspect_network(self, name: str) -> dict[str, Any]:
+        return {"Name": name}
+
+    def containers(self, filters: Any, **_: Any) -> list[dict[str, Any]]:
+        return [{"Names": [f"/{name}"]} for name in self.attached] if "network" in filters else super().containers(filters)
+
+
+def test_a_network_that_docker_has_miscounted_does_not_hinder_the_next_run() -> None:
+    engine = EngineWithNetworkInUse({**labels("rehearsal", "shop"), RUN: ended_run()}, attached=())
+    assert [one.name for one in remove_abandoned(engine, "rehearsal", "shop")] == engine.removed == ["c0", "v0"]
+
+
+def test_containers_that_keep_a_network_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(owned_objects, "REMOVAL_SECONDS", 0.0)
+    with pytest.raises(CheckFailed, match="n0 is still used by web"):
+        remove_own(EngineWithNetworkInUse(labels("rehearsal", "shop"), attached=["web"]), "rehearsal", "shop")
 
 
 def test_what_cannot_be_removed_is_named_after_the_rest_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:

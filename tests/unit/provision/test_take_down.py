@@ -9,15 +9,16 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from docker.errors import APIError
 
 from tests.unit.observations import inventory_of, observed, server
-from topologies.errors import Busy, ExitCode, InvalidInput, UsageError
+from topologies.errors import Busy, ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
 from topologies.provision import bring_up, recovery
 from topologies.provision import take_down as module
-from topologies.provision.recovery import VOLUME_TYPE, labels_of
-from topologies.provision.take_down import PROVIDER_TYPE, Created, created_in_state, take_down
+from topologies.provision.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
+from topologies.provision.take_down import NETWORK_TYPE, Created, created_in_state, take_down
 from topologies.stack import pulumi, stack_config
 from topologies.stack.lock import RESTORE, alone
 from topologies.stack.other_project import COMPONENT_TYPE
@@ -115,6 +116,41 @@ def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(engine: En
     monkeypatch.setattr(module, "docker_client", lambda _: engine)
     assert module.take_down_other_program("delete") == ExitCode.OK
     assert engine.given_up == {"shop-ci-cache": ["remove volume"]}
+
+
+def fail_to_destroy(engine: Engine, monkeypatch: pytest.MonkeyPatch, refusal: str, *left: str) -> None:
+    """Pulumi fails, and leaves the network and resources of the types `left`. Docker gives `refusal` for the network."""
+
+    def refuse(_: str) -> None:
+        raise APIError("403", explanation=refusal)
+
+    resources = [{"type": NETWORK_TYPE, "id": "n"}, {"type": COMPONENT_TYPE}, *({"type": kind, "id": "x"} for kind in left)]
+    monkeypatch.setattr(engine, "remove_network", refuse)
+    monkeypatch.setattr(engine, "inspect_network", lambda _: {"Name": "net"}, raising=False)
+    monkeypatch.setattr(engine, "containers", lambda **_: [])
+    monkeypatch.setattr(pulumi, "exists", lambda _: True)
+    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: ExitCode.BROKEN)
+    monkeypatch.setattr(pulumi, "export", lambda _: {"deployment": {"resources": resources}})
+    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
+
+
+def test_a_network_that_docker_has_miscounted_does_not_keep_a_stack_from_going_down(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    fail_to_destroy(engine, monkeypatch, "network net id n has active endpoints", PROVIDER_TYPE)
+    assert take_down("cluster", "delete") == ExitCode.OK
+    assert engine.done == ["remove volume"]
+    assert "a restart of the Docker engine frees it" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("refusal", "left"), [("has active endpoints", [CONTAINER_TYPE]), ("disk is full", [])])
+def test_any_other_failure_of_pulumi_leaves_the_data_alone(
+    refusal: str, left: list[str], engine: Engine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fail_to_destroy(engine, monkeypatch, refusal, *left)
+    with pytest.raises(ToolkitError, match="stack cluster is not down"):
+        take_down("cluster", "delete")
+    assert engine.done == []
 
 
 def test_a_name_without_a_spec_is_a_mistake(engine: Engine) -> None:

@@ -12,6 +12,7 @@ import pytest
 from topologies.errors import InvalidInput
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.bring_up import own_image_name, own_images
+from topologies.stack.ownership import local_backend
 
 SCRIPTS = sorted(
     [
@@ -58,7 +59,7 @@ def test_every_shell_script_is_well_formed(script: Path) -> None:
 def test_env_gives_a_private_passphrase_and_a_local_backend(tmp_path: Path) -> None:
     found = sourced(tmp_path)
     state = tmp_path / ".local" / "state" / "redis-topologies"
-    assert found["PULUMI_BACKEND_URL"] == f"file://{state}/pulumi"
+    assert found["PULUMI_BACKEND_URL"] == local_backend(Path(state) / "pulumi")
     passphrase = Path(found["PULUMI_CONFIG_PASSPHRASE_FILE"])
     assert passphrase.stat().st_mode & 0o777 == 0o600
     assert re.fullmatch("[0-9a-f]{64}", passphrase.read_text())
