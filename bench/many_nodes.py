@@ -44,9 +44,9 @@ def measure(nodes: int, figures: Figures, report: Callable[[str], None], only: S
 
     `only` names the steps after the first `up`; without any, all are measured.
     """
-    before = _processor_seconds()
+    before = processor_seconds()
     with temporary_stack("bench", f"cluster-of-{nodes}", spec_of(nodes), report) as created:
-        figures |= {"first up s": [created.up_seconds], "first up cpu": [_processor_seconds() - before]}
+        figures |= {"first up s": [created.up_seconds], "first up cpu": [processor_seconds() - before]}
         figures["state MB"] = [len(json.dumps(json.loads(_pulumi(created, "stack", "export")))) / 1e6]
         shards = max(LEAST_SHARDS, nodes // 2 - 4)
         # From now on Pulumi writes its state after every step, as it does for users.
@@ -66,15 +66,16 @@ def measure(nodes: int, figures: Figures, report: Callable[[str], None], only: S
             if only and name not in only:
                 continue
             for _ in range(ROUNDS.get(name, 1)):
-                began, cpu = time.perf_counter(), _processor_seconds()
+                began, cpu = time.perf_counter(), processor_seconds()
                 step()
-                seconds, used = time.perf_counter() - began, _processor_seconds() - cpu
+                seconds, used = time.perf_counter() - began, processor_seconds() - cpu
                 figures.setdefault(f"{name} s", []).append(seconds)
                 figures.setdefault(f"{name} cpu", []).append(used)
                 report(f"{nodes} nodes: {name} {seconds:.1f} s, processor {used:.1f} s")
 
 
-def _processor_seconds() -> float:
+def processor_seconds() -> float:
+    """Processor time of all commands that this process has started and waited for."""
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
     return used.ru_utime + used.ru_stime
 

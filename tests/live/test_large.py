@@ -1,12 +1,13 @@
 """Large clusters on a small machine; part of the full run, with nothing beside them."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from bench.many_nodes import processor_seconds
 from tests.conftest import FIGURE
 from tests.drills.drilling import json_of, run_drill
 from tests.live.docker_hosts import HOSTS, Machines, stack_on
@@ -66,28 +67,32 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
     def show(figure: str) -> None:
         record_property(FIGURE, f"{nodes} nodes on three hosts: {figure}")
 
-    def timed(step: str, result: Result) -> None:
-        show(f"{step} {result.ok().seconds:.1f} s")
+    def timed(step: str, command: Callable[[], Result]) -> Result:
+        before = processor_seconds()
+        result = command()
+        show(f"{step} {result.seconds:.1f} s, processor {processor_seconds() - before:.1f} s")
+        return result
 
     small = {"memory": {"maxmemory": "16mb"}, "replication": {"backlog": "1mb", "replica_buffer": "8mb"}}
     spec = {"topology": "cluster", "shards": nodes // 2, "replicas": 1, "tls": "required", "hosts": HOSTS, **small}
     spec["objectives"] = {"others_unavailable": 2}  # seconds: all hosts and the clients share the processors of one machine
     with stack_on(machines, "wide", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
-        timed("first up", stack.script("up", seconds=3 * UP_SECONDS))
+        timed("first up", lambda: stack.script("up", seconds=3 * UP_SECONDS)).ok()
         state = json_of(stack.pulumi("stack", "export", "--stack", stack.name))
         show(f"state {len(json.dumps(state)) / 1e6:.2f} MB")
         ledger = fill(stack.access(), "wide")
-        timed("unchanged up", stack.up("--expect-no-changes"))
-        timed("preview", stack.preview())
-        timed("status", stack.script("status"))
-        timed("verify", stack.script("verify"))
-        drill = run_drill(stack, "crash-primary", tmp_path / "report", "--no-up")
-        timed(f"{json_of(drill)['summary']} Drill", drill)
+        timed("unchanged up", lambda: stack.up("--expect-no-changes")).ok()
+        timed("preview", stack.preview).ok()
+        timed("status", lambda: stack.script("status")).ok()
+        timed("verify", lambda: stack.script("verify")).ok()
+        drill = timed("drill", lambda: run_drill(stack, "crash-primary", tmp_path / "report", "--no-up", seconds=2 * UP_SECONDS))
+        show(json_of(drill)["summary"])
         if nodes > 6:
             stack.configure(shards=str(nodes // 2 - 4))
-            timed("four shards fewer", stack.up())
+            timed("four shards fewer", stack.up).ok()
         assert lost(stack.access(), ledger) == []
+        drill.ok()  # last, so that a drill without an answer does not hide what scaling does
 
 
 class TestLargestWithTls:
