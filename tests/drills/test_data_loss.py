@@ -108,6 +108,14 @@ class TestSentinel(DataLoss):
 class TestCluster(DataLoss):
     topology = "cluster"
 
+    def test_slots_that_a_restore_shares_out_anew_are_no_split_brain(self, stack: Stack, tmp_path: Path) -> None:
+        stack.configure(**PROMISED)
+        stack.up().ok()
+        stack.script("reshard", "--weights", "1=2").ok()
+        result = run_drill(stack, "lose-everything", tmp_path, "--no-up", seconds=420)
+        assert answers(journal_of(result, tmp_path))["check split-brain"][0] is Verdict.TRUE
+        result.ok()
+
 
 @pytest.mark.full
 class TestStandaloneOverRest(TestStandalone):

@@ -99,6 +99,11 @@ class Drill(_Model):
         return self.fault.do.startswith("rotate-") or self.fault.do == "enable-tls"
 
     @property
+    def may_move_slots(self) -> bool:
+        """Whether slots may have other shards afterwards. A cluster that is made again for a restore shares them out evenly."""
+        return self.fault.do == "reshard" or self.kind == "data-loss"
+
+    @property
     def needs_test_disks(self) -> bool:
         """Whether the fault would harm whatever else is on the disk of the user's stack."""
         return self.fault.do in ("power-loss", "fill-disk")

@@ -289,7 +289,7 @@ def criteria_of(request: DrillRequest, load: Load, inventory: Inventory) -> Crit
         workloads=request.workloads,
         sides=2 if drill.fault.clients_inside else 1,
         waits=load.mode == "wait" and load.acks >= inventory.replicas > 0,
-        slots_move=drill.fault.do == "reshard",
+        slots_move=drill.may_move_slots,
     )
 
 

@@ -52,6 +52,14 @@ def test_a_recorded_drill_gets_the_same_answers(name: str) -> None:
     assert json.loads(json.dumps(answers(judge(name)))) == json.loads(VERDICTS.read_text())[name]
 
 
+@pytest.mark.parametrize(
+    ("name", "is_by_slot"), [("lose-everything", True), ("corrupt-backup", True), ("isolate-primary", False)]
+)
+def test_two_primaries_are_looked_for_by_slot_where_a_restore_may_share_slots_out_anew(name: str, is_by_slot: bool) -> None:
+    inventory = Inventory.model_validate_json((FOLDER / "cluster.json").read_text())
+    assert criteria_of(DrillRequest(find(name), Path()), Load(), inventory).slots_move is is_by_slot
+
+
 def test_a_stack_that_stays_unhealthy_fails_a_drill_in_which_clients_noticed_nothing_of_that() -> None:
     unhealthy = Fault(1, 1, "kill", "crash", "unhealthy", (), (), "node-2-2 is closed to applications")
     assert judge("cluster-crash-primary").verdict is Verdict.TRUE
