@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterator
+from math import ceil
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +16,7 @@ from tests.live.faults import server_process
 from tests.live.harness import Result, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.lifecycle import Record
+from topologies.spec.tls_settings import SECONDS_PER_LINK
 
 pytestmark = pytest.mark.full
 
@@ -76,6 +78,8 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
     small = {"memory": {"maxmemory": "16mb"}, "replication": {"backlog": "1mb", "replica_buffer": "8mb"}}
     spec = {"topology": "cluster", "shards": nodes // 2, "replicas": 1, "tls": "required", "hosts": HOSTS, **small}
     spec["objectives"] = {"others_unavailable": 2}  # seconds: all hosts and the clients share the processors of one machine
+    # What `plan` recommends for one machine. With the default of 5 s, 96 nodes overloaded two slow processors for good.
+    spec["cluster"] = {"node_timeout_seconds": max(5, ceil(SECONDS_PER_LINK * nodes * (nodes - 1)))}
     with stack_on(machines, "wide", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
         timed("first up", lambda: stack.script("up", seconds=3 * UP_SECONDS)).ok()
