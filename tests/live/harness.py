@@ -339,7 +339,7 @@ class Stack:
         return {"label": [f"{LABEL}.stack={self.name}", f"{LABEL}.owner={self.owner}"]}
 
     def leftovers(self) -> list[str]:
-        """Everything on the engine that has this stack's name, by itself or in one of our labels, whoever made it.
+        """Everything on the engine that has this stack's name, by itself or in one of our labels, of any owner.
 
         Without networks that Docker has miscounted: nobody can remove them.
         """
