@@ -78,7 +78,7 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
     small = {"memory": {"maxmemory": "16mb"}, "replication": {"backlog": "1mb", "replica_buffer": "8mb"}}
     spec = {"topology": "cluster", "shards": nodes // 2, "replicas": 1, "tls": "required", "hosts": HOSTS, **small}
     spec["objectives"] = {"others_unavailable": 2}  # seconds: all hosts and the clients share the processors of one machine
-    # What `plan` recommends for one machine. With the default of 5 s, 96 nodes overloaded two slow processors for good.
+    # What `plan` recommends for one machine. With the default of 5 s, 96 nodes overloaded two slow processors.
     spec["cluster"] = {"node_timeout_seconds": max(5, ceil(SECONDS_PER_LINK * nodes * (nodes - 1)))}
     with stack_on(machines, "wide", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
