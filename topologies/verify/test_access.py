@@ -8,11 +8,9 @@ from typing import Any
 
 import pytest
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 
 from topologies.plan.acl_rules import SLOT_MIGRATION
-from topologies.servers.connect import client_options
+from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Refused, endpoint
 from topologies.servers.replies import items, pairs
 from topologies.verify.subject import Subject
@@ -88,12 +86,9 @@ SENTINEL_MUST_NOT = {
 }
 
 
-def stranger(node: Subject, username: str | None = None, password: str | None = None) -> Any:
+def stranger(node: Subject, username: str | None = None, password: str = "") -> Any:
     """A client that knows no password of the stack, and does not try a second time."""
-    host, port = endpoint(node.entry)
-    options: dict[str, Any] = {"socket_connect_timeout": 2, "socket_timeout": 2, "protocol": 2, "retry": Retry(NoBackoff(), 0)}
-    encryption = client_options(None, "", ca=node.access.inventory.ca)
-    return redis.Redis(host, port, **{**encryption, **options, "username": username, "password": password})
+    return open_client(endpoint(node.entry), username, password, ca=node.access.inventory.ca, protocol=2)
 
 
 @pytest.mark.parametrize("command", ["PING", "GET verify:key", "INFO", "CONFIG GET save", "ACL LIST", "CLUSTER NODES"])

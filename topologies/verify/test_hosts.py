@@ -1,5 +1,7 @@
 """Docker hosts"""
 
+import docker
+
 from topologies.errors import Unreachable
 from topologies.health.hosts import majority_warnings
 from topologies.health.observation import observe
@@ -15,15 +17,15 @@ def test_every_docker_host_answers(silent_hosts: dict[str, Unreachable]) -> None
 
 
 def test_copies_of_a_shard_run_on_different_hosts(
-    subjects: dict[str, Subject], access: Access, inventory: Inventory, silent_hosts: dict[str, Unreachable]
+    subjects: dict[str, Subject], access: Access, inventory: Inventory, engines: dict[str, docker.DockerClient]
 ) -> None:
     """Where the containers really are, and what they are copies of now: both may have been changed by hand."""
-    present = [subjects[node.name] for node in inventory.data_nodes if node.docker_host not in silent_hosts]
-    running = [subject for subject in present if subject.look()]
-    engines = {node.name: node.engine.info()["Swarm"]["NodeID"] for node in running}
+    machines = {host: engine.info()["Swarm"]["NodeID"] for host, engine in engines.items()}
+    present = [node for node in inventory.data_nodes if node.docker_host in engines]
+    machine_of = {node.name: machines[node.docker_host] for node in present if subjects[node.name].look()}
     for shard in live_shards(observe(access), inventory).values():
-        members = [name for name in shard.nodes if name in engines]
-        assert len({engines[name] for name in members}) == len(members), (
+        members = [name for name in shard.nodes if name in machine_of]
+        assert len({machine_of[name] for name in members}) == len(members), (
             f"copies of shard {shard.number} share a host: {', '.join(members)}"
         )
 
