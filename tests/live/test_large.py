@@ -16,7 +16,7 @@ from tests.live.faults import server_process
 from tests.live.harness import Result, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.lifecycle import Record
-from topologies.spec.tls_settings import SECONDS_PER_LINK
+from topologies.spec.tls_settings import handshake_seconds
 
 pytestmark = pytest.mark.full
 
@@ -29,6 +29,8 @@ SPEC: dict[str, Any] = {
     "replication": {"backlog": "4mb", "replica_buffer": "16mb"},
 }
 UP_SECONDS = 240
+SLOW_SECONDS = 720
+"""For a command on three hosts, where 96 idle nodes take half of a slow machine."""
 
 
 @pytest.fixture(scope="module")
@@ -79,22 +81,23 @@ def test_a_cluster_on_three_hosts_keeps_its_data_through_a_failover_and_fewer_sh
     spec = {"topology": "cluster", "shards": nodes // 2, "replicas": 1, "tls": "required", "hosts": HOSTS, **small}
     spec["objectives"] = {"others_unavailable": 2}  # seconds: all hosts and the clients share the processors of one machine
     # What `plan` recommends for one machine. With the default of 5 s, 96 nodes overloaded two slow processors.
-    spec["cluster"] = {"node_timeout_seconds": max(5, ceil(SECONDS_PER_LINK * nodes * (nodes - 1)))}
+    spec["cluster"] = {"node_timeout_seconds": max(5, ceil(handshake_seconds(nodes)))}
     with stack_on(machines, "wide", tmp_path, pytestconfig, spec) as stack:
         stack.script("hosts", "join").ok()
-        timed("first up", lambda: stack.script("up", seconds=3 * UP_SECONDS)).ok()
+        timed("first up", lambda: stack.script("up", seconds=SLOW_SECONDS)).ok()
         state = json_of(stack.pulumi("stack", "export", "--stack", stack.name))
         show(f"state {len(json.dumps(state)) / 1e6:.2f} MB")
         ledger = fill(stack.access(), "wide")
         timed("unchanged up", lambda: stack.up("--expect-no-changes")).ok()
         timed("preview", stack.preview).ok()
         timed("status", lambda: stack.script("status")).ok()
-        timed("verify", lambda: stack.script("verify")).ok()
-        drill = timed("drill", lambda: run_drill(stack, "crash-primary", tmp_path / "report", "--no-up", seconds=2 * UP_SECONDS))
+        timed("verify", lambda: stack.script("verify", seconds=SLOW_SECONDS)).ok()
+        options = ("--no-up", "--rate", "200")
+        drill = timed("drill", lambda: run_drill(stack, "crash-primary", tmp_path / "report", *options, seconds=SLOW_SECONDS))
         show(json_of(drill)["summary"])
         if nodes > 6:
             stack.configure(shards=str(nodes // 2 - 4))
-            timed("four shards fewer", stack.up).ok()
+            timed("four shards fewer", lambda: stack.up(seconds=SLOW_SECONDS)).ok()
         assert lost(stack.access(), ledger) == []
         drill.ok()  # last, so that a drill without an answer does not hide what scaling does
 

@@ -9,6 +9,11 @@ SECONDS_PER_LINK = 0.003
 """Processor time for both ends of an encrypted link, with a margin."""
 
 
+def handshake_seconds(nodes: int) -> float:
+    """Processor time until each of so many nodes of a cluster has opened an encrypted link to every other one."""
+    return SECONDS_PER_LINK * nodes * (nodes - 1)
+
+
 def section_of(value: Any) -> Any:
     """`tls: required` as `tls: {mode: required}`, also what YAML 1.1 tools make of `off`."""
     if value is False:

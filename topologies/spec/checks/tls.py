@@ -7,7 +7,7 @@ from ipaddress import AddressValueError, IPv4Address
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.ports_and_subnets import MAX_SHIFTED_MEMBERS, TLS_PORT_DISTANCE
 from topologies.spec.problems import HIDDEN, SpecFinding, refuse, warn
-from topologies.spec.tls_settings import SECONDS_PER_LINK
+from topologies.spec.tls_settings import handshake_seconds
 
 ADDRESS = "network.address"
 
@@ -48,7 +48,7 @@ def _time_for_handshakes(spec: Spec) -> Iterator[SpecFinding]:
     if spec.topology != "cluster" or not spec.encrypts_links:
         return
     nodes = spec.shard_count * (spec.replica_count + 1)
-    needed = SECONDS_PER_LINK * nodes * (nodes - 1) / max(1, len(spec.hosts))
+    needed = handshake_seconds(nodes) / max(1, len(spec.hosts))
     if spec.cluster.node_timeout_seconds < needed:
         yield warn(
             "cluster.node_timeout_seconds",
