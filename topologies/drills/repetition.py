@@ -25,6 +25,8 @@ ENOUGH_SECONDS = 180.0
 """How long to wait for the number of requests that a drill wants."""
 AFTER_TAKEOVER_SECONDS = 1.0
 POLL_SECONDS = 0.25
+PAUSE_PER_PROCESSOR_SECOND = 4
+"""A look at a hundred nodes takes seconds of processor time from the clients, so a longer pause follows it."""
 
 Progress = Callable[[str], None]
 
@@ -246,6 +248,7 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Progress,
     """
     deadline = time.monotonic() + seconds
     while True:
+        used = time.process_time()
         problem = steady_state.find_problem(access)
         if problem is None and settle_seconds:
             time.sleep(settle_seconds)  # without a look meanwhile, which would take processor time from the clients
@@ -256,4 +259,4 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Progress,
             if seconds:
                 report_progress(f"  not healthy after {seconds:g} s: {problem}")
             return problem
-        time.sleep(POLL_SECONDS)
+        time.sleep(max(POLL_SECONDS, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used)))

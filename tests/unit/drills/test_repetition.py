@@ -18,8 +18,25 @@ def test_the_wait_ends_after_a_whole_healthy_second(
     monkeypatch: pytest.MonkeyPatch, begins: float, ends: float, waited: float, problem: str | None
 ) -> None:
     slept: list[float] = []
-    monkeypatch.setattr(repetition, "time", SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append))
+    clock = SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append, process_time=lambda: 0)
+    monkeypatch.setattr(repetition, "time", clock)
     monkeypatch.setattr(steady_state, "find_problem", lambda _: "two primaries" if begins <= sum(slept) < ends else None)
     access: Any = None
     assert wait_until_steady(access, 10, print, settle_seconds=1) == problem
     assert sum(slept) == waited
+
+
+def test_looks_at_a_large_stack_take_a_fifth_of_a_processor(monkeypatch: pytest.MonkeyPatch) -> None:
+    slept: list[float] = []
+    used: list[float] = []
+
+    def look(_access: Any) -> str | None:
+        used.append(2)
+        return "a replica is loading" if len(used) < 3 else None
+
+    clock = SimpleNamespace(monotonic=lambda: sum(slept + used), sleep=slept.append, process_time=lambda: sum(used))
+    monkeypatch.setattr(repetition, "time", clock)
+    monkeypatch.setattr(steady_state, "find_problem", look)
+    access: Any = None
+    assert wait_until_steady(access, 90, print) is None
+    assert slept == [8, 8]

@@ -8,7 +8,10 @@ from topologies.drills.judge.verdict import EXAMPLES, SECOND, Check, Verdict
 from topologies.plural import plural
 
 ROLE_DELAY = int(0.5 * SECOND)
-"""A role change is recorded at most this long after it happened: the watcher's period and its time-out."""
+"""A role change is recorded at most this long after it happened: the watcher's period and its time-out.
+
+In a large cluster the period is longer. That does not matter here, because replicas of a cluster send reads to their primary.
+"""
 
 
 class _StaleRead(NamedTuple):

@@ -23,7 +23,9 @@ from topologies.drills.load.heartbeat import Heartbeat
 from topologies.servers.connect import open_client
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS, SENTINEL_EVENTS_TIMEOUTS, Timeouts
 
-PERIOD_SECONDS = 0.05
+SHORTEST_PERIOD_SECONDS = 0.05
+ROLES_PER_SECOND = 300
+"""Most questions for a role to all nodes together: they take processor time from the clients and servers that are measured."""
 VIEW_LINES_PER_SECOND = 3000
 """Most lines of CLUSTER NODES that are read from all nodes together. Each node's view has a line for every node."""
 COUNT_REPLICAS_SECONDS = 0.25
@@ -60,12 +62,17 @@ class WatcherSettings:
         return cls(**{**data, "nodes": tuple(WatchedNode(**node) for node in data["nodes"])})
 
 
+def period_seconds(nodes: int) -> float:
+    """The time between two questions to the same node."""
+    return max(SHORTEST_PERIOD_SECONDS, nodes / ROLES_PER_SECOND)
+
+
 def view_turns(position: int, nodes: int) -> Iterator[bool]:
     """For each period, whether the node at `position` is asked for its view of the cluster.
 
     In a large cluster nodes take turns. That finds a failure as soon, because the first node that knows it tells all others.
     """
-    periods = math.ceil(nodes * nodes / (VIEW_LINES_PER_SECOND * PERIOD_SECONDS))
+    periods = math.ceil(nodes * nodes / (VIEW_LINES_PER_SECOND * period_seconds(nodes)))
     return cycle(period == position % periods for period in range(periods))
 
 
@@ -145,6 +152,7 @@ class RoleWatcher:
         recorded_role: RoleWord | None = None
         failing: dict[str, RoleWord] = {}
         replicas = ReplicaCounter()
+        period = period_seconds(len(self._settings.nodes))
         while not self._ended.is_set():
             began = time.monotonic()
             try:
@@ -160,7 +168,7 @@ class RoleWatcher:
             if role != recorded_role:
                 recorded_role = role
                 self._record(Role(self._now(), node.name, node.shard, role, node.name))
-            self._ended.wait(max(0.0, PERIOD_SECONDS - (time.monotonic() - began)))
+            self._ended.wait(max(0.0, period - (time.monotonic() - began)))
 
     def _record_failing(self, observer: WatchedNode, before: Mapping[str, RoleWord], reply: Any) -> dict[str, RoleWord]:
         """Record which nodes `observer` newly suspects or calls failed; returns all that it does."""

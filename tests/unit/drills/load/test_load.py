@@ -27,7 +27,7 @@ from topologies.drills.load.launcher import ClientProcess, LoadFailed, start_pro
 from topologies.drills.load.load_plan import KEY_PREFIX, Load, adapt_load, plan_lanes, required_acks
 from topologies.drills.load.process_settings import ClientSettings, DataNode, LaneSettings, Mode
 from topologies.drills.load.requests import classify, error_name, last_request, track_requests
-from topologies.drills.load.role_watcher import PERIOD_SECONDS, VIEW_LINES_PER_SECOND, node_flags, replicas_in_sync, view_turns
+from topologies.drills.load.role_watcher import VIEW_LINES_PER_SECOND, node_flags, period_seconds, replicas_in_sync, view_turns
 from topologies.errors import UsageError
 from topologies.hosts import owned_objects
 
@@ -640,4 +640,9 @@ def test_some_node_is_asked_for_its_view_in_every_period_and_the_lines_do_not_gr
     turns = [view_turns(position, nodes) for position in range(nodes)]
     asked = [sum(map(next, turns)) for _ in range(1000)]
     assert min(asked) >= 1
-    assert sum(asked) * nodes / (len(asked) * PERIOD_SECONDS) <= VIEW_LINES_PER_SECOND
+    assert sum(asked) * nodes / (len(asked) * period_seconds(nodes)) <= VIEW_LINES_PER_SECOND
+
+
+def test_the_watcher_asks_no_more_questions_of_a_large_cluster_than_of_fifteen_nodes() -> None:
+    assert period_seconds(3) == period_seconds(15) == 0.05
+    assert [nodes / period_seconds(nodes) for nodes in (24, 96, 240)] == pytest.approx([15 / 0.05] * 3)
