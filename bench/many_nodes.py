@@ -89,7 +89,8 @@ def _script(stack: TemporaryStack, name: str, *arguments: str, allowed: Sequence
     command = [sys.executable, f"scripts/{name}.py", *arguments, "--stack", stack.name, "--json"]
     done = subprocess.run(command, cwd=PROJECT_FOLDER, env=dict(stack.environment), capture_output=True, text=True, check=False)
     if done.returncode not in allowed:
-        raise ToolkitError(f"{name} failed on {stack.name}: {(done.stderr or done.stdout)[-1000:]}")
+        # An error is the last of the messages, a verdict the first part of the JSON.
+        raise ToolkitError(f"{name} failed on {stack.name}: {done.stderr[-1000:] or done.stdout[:1000]}")
     return done.stdout
 
 
