@@ -31,6 +31,7 @@ from topologies.reshard.proposal import Proposal, Unfinished, propose
 from topologies.reshard.run import abort, carry_out
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
+from topologies.servers.timeouts import LEAVING_TIMEOUTS
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.switchover import switchover
 
@@ -80,7 +81,7 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
             apply_parameters(fleet, target, "min-replicas-to-write")  # it counts those that leave
             (_forget if target.topology == "cluster" else _detach)(fleet, whole, target, present, report)
     if target.topology == "cluster":
-        with Fleet(access, change.data_nodes) as leavers:
+        with Fleet(access, change.data_nodes, timeouts=LEAVING_TIMEOUTS) as leavers:
             for node in change.data_nodes:
                 if observation.of(node.name).reachable:
                     _empty_node(leavers.links[node.name], target)
@@ -219,12 +220,13 @@ def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
             report(line)
         act(fleet, step.actions, whole.credentials)
         time.sleep(POLL_SECONDS)
-    for node in leaving:
-        try:
-            fleet.links[node.name].ensure_ours()
-            fleet.links[node.name].ask("CLUSTER", "RESET", "HARD")
-        except Refused as error:
-            raise CheckFailed(f"{node.name} does not leave: {error}") from None
+    with Fleet(whole, leaving, timeouts=LEAVING_TIMEOUTS) as leavers:
+        for name, link in leavers.links.items():
+            try:
+                link.ensure_ours()
+                link.ask("CLUSTER", "RESET", "HARD")
+            except Refused as error:
+                raise CheckFailed(f"{name} does not leave: {error}") from None
 
 
 def _require_empty(observation: Observation, leaving: Collection[NodeEntry]) -> None:

@@ -19,6 +19,8 @@ PROBE_TIMEOUTS = Timeouts(connect_seconds=1.0, command_seconds=1.0)
 """Does this server answer at all?"""
 LARGE_KEY_TIMEOUTS = Timeouts(connect_seconds=2.0, command_seconds=30.0)
 """For connections that carry keys: a server that moves a large key answers late."""
+LEAVING_TIMEOUTS = Timeouts(connect_seconds=10.0, command_seconds=30.0)
+"""A node that the cluster has just forgotten is busy: it opens its link to every other node again."""
 SNAPSHOT_TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=60.0)
 """While a server prepares its snapshot it sends a newline from time to time; longer silence means that it hangs."""
 ROLE_WATCHER_TIMEOUTS = Timeouts(connect_seconds=0.3, command_seconds=0.3)
