@@ -102,6 +102,18 @@ def still_members(observation: Observation, inventory: Inventory, leaving: Colle
     return tuple(node for node in leaving if is_member(node))
 
 
+def already_forgotten(observation: Observation, inventory: Inventory, absent: Collection[NodeEntry]) -> tuple[NodeEntry, ...]:
+    """Those of the nodes `absent`, no members any more, that still know the cluster: an update ended before it had reset them.
+
+    Not those that see a slot at any other node than one that stays: they may have the only copy of its keys.
+    """
+    staying = {view.my_id for node in inventory.data_nodes if (view := observation.of(node.name).cluster)}
+    views = ((node, observation.of(node.name).cluster) for node in absent)
+    return tuple(
+        node for node, view in views if view and view.others and all(line.node_id in staying for line in view.nodes if line.slots)
+    )
+
+
 def without_entries(observation: Observation, gone: Addresses) -> Observation:
     """The observation without what nodes still list about others that are `gone`, unless those serve slots."""
 

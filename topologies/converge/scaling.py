@@ -14,6 +14,7 @@ from topologies.converge.converge import ConvergeResult, converge, default_secon
 from topologies.converge.leaving_nodes import (
     Change,
     Departure,
+    already_forgotten,
     decide_departure,
     departure,
     still_members,
@@ -81,7 +82,10 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
             apply_parameters(fleet, target, "min-replicas-to-write")  # it counts those that leave
             (_forget if target.topology == "cluster" else _detach)(fleet, whole, target, present, report)
     if target.topology == "cluster":
+        absent = [node for node in change.data_nodes if node not in present]
         with Fleet(access, change.data_nodes, timeouts=LEAVING_TIMEOUTS) as leavers:
+            for node in (*present, *already_forgotten(observation, target, absent)):
+                _reset_node(leavers.links[node.name])
             for node in change.data_nodes:
                 if observation.of(node.name).reachable:
                     _empty_node(leavers.links[node.name], target)
@@ -205,7 +209,7 @@ def _progress(report: Report) -> Callable[[Progress], None]:
 
 
 def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[NodeEntry], report: Report) -> None:
-    """All nodes that stay forget those that leave once these serve nothing; then those forget the cluster."""
+    """All nodes that stay forget those that leave once these serve nothing."""
     deadline = time.monotonic() + FORGET_SECONDS
     while True:
         observation = look(fleet, whole.inventory)
@@ -220,13 +224,15 @@ def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
             report(line)
         act(fleet, step.actions, whole.credentials)
         time.sleep(POLL_SECONDS)
-    with Fleet(whole, leaving, timeouts=LEAVING_TIMEOUTS) as leavers:
-        for name, link in leavers.links.items():
-            try:
-                link.ensure_ours()
-                link.ask("CLUSTER", "RESET", "HARD")
-            except Refused as error:
-                raise CheckFailed(f"{name} does not leave: {error}") from None
+
+
+def _reset_node(link: Link) -> None:
+    """Let a node forget the cluster. A primary that holds keys refuses."""
+    try:
+        link.ensure_ours()
+        link.ask("CLUSTER", "RESET", "HARD")
+    except Refused as error:
+        raise CheckFailed(f"{link.node.name} does not leave: {error}") from None
 
 
 def _require_empty(observation: Observation, leaving: Collection[NodeEntry]) -> None:
