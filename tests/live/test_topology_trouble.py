@@ -30,6 +30,7 @@ from tests.live.shapes import (
 from tests.waiting import wait_until
 from topologies.converge import scaling
 from topologies.converge.leaving_nodes import Change
+from topologies.errors import Unreachable
 from topologies.reshard.journal import Journal
 from topologies.reshard.lease import KEY
 from topologies.servers.application_client import application_client
@@ -312,4 +313,24 @@ def test_after_nodes_have_left_in_an_interrupted_update_others_can_be_replaced(m
     stack.configure(**{"replicas": "1", "limits.files": "19001"})
     stack.up().ok().says("node-1 is replaced now", "node-2 is replaced now", "sentinel-1 is replaced now")
     assert "node-3" not in {node.name for node in stack.access().inventory.nodes}
+    assert lost(stack.access(), ledger) == []
+
+
+def test_nodes_that_were_forgotten_and_not_yet_reset_leave_with_the_next_up(make: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Every further update said that they still know other nodes."""
+
+    def is_silent(link: Link) -> None:
+        raise Unreachable(f"{link.node.name} did not answer")
+
+    stack = make({**CLUSTER, "shards": 4})
+    access = stack.access()
+    ledger = fill(access, "before")
+    leaving = tuple(node for node in access.inventory.nodes if node.shard == 4)
+    target = access.inventory.model_copy(update={"nodes": tuple(node for node in access.inventory.nodes if node.shard < 4)})
+    monkeypatch.setattr(scaling, "_reset_node", is_silent)
+    with pytest.raises(Unreachable, match="node-4-1 did not answer"):
+        scaling.reshape(access.model_copy(update={"inventory": target}), Change(leaving=leaving, rebalance=True))
+    stack.configure(shards="3")
+    stack.up().ok()
+    assert len(data_containers(stack)) == 6
     assert lost(stack.access(), ledger) == []

@@ -19,6 +19,7 @@ from tests.unit.observations import (
 from topologies.converge.actions import Decision
 from topologies.converge.leaving_nodes import (
     Departure,
+    already_forgotten,
     decide_departure,
     departure,
     quorum_problems,
@@ -210,6 +211,16 @@ def test_a_replica_that_follows_somebody_who_leaves_goes_to_a_primary_that_stays
 
 def test_it_is_done_when_nobody_lists_them_any_more() -> None:
     assert decide_departure(observed(THREE, formed(THREE)), THREE, leavers(FIVE, THREE)).is_done
+
+
+def test_nodes_that_the_cluster_has_forgotten_are_still_reset() -> None:
+    states = {**drained(formed(FIVE)), **formed(THREE)}
+    assert already_forgotten(observed(FIVE, states), THREE, leavers(FIVE, THREE)) == leavers(FIVE, THREE)
+
+
+def test_a_node_that_sees_slots_outside_of_those_that_stay_is_not_reset() -> None:
+    states = {**formed(FIVE), **formed(THREE)}
+    assert already_forgotten(observed(FIVE, states), THREE, leavers(FIVE, THREE)) == ()
 
 
 # Primary and replicas
