@@ -75,7 +75,7 @@ class Result:
     def told(self) -> str:
         """What a failed assertion shows."""
         reason = self.output.partition("Diagnostics:")[2].partition("\nOutputs:")[0]  # before the inventory, which is long
-        if len(reason) > 2 * TAIL_CHARACTERS:  # Pulumi puts errors before the progress of a long step
+        if len(reason) > 2 * TAIL_CHARACTERS:  # the error may stand before or after the progress of a long step
             reason = f"{reason[:TAIL_CHARACTERS]}\n…\n{reason[-TAIL_CHARACTERS:]}"
         shown = reason or self.text[-TAIL_CHARACTERS:]
         return f"`{self.command}` ended with {self.code} after {self.seconds:.1f} s:\n{shown}\n{self.errors[-TAIL_CHARACTERS:]}"

@@ -103,9 +103,9 @@ def still_members(observation: Observation, inventory: Inventory, leaving: Colle
 
 
 def already_forgotten(observation: Observation, inventory: Inventory, absent: Collection[NodeEntry]) -> tuple[NodeEntry, ...]:
-    """Those of the nodes `absent`, no members any more, that still know the cluster: an update ended before it had reset them.
+    """The `absent` nodes that the cluster has forgotten but that still know it, because an update ended before their reset.
 
-    Not those that see a slot at any other node than one that stays: they may have the only copy of its keys.
+    A node counts only if it sees all slots at nodes that stay. Otherwise it may have the only copy of some keys.
     """
     staying = {view.my_id for node in inventory.data_nodes if (view := observation.of(node.name).cluster)}
     views = ((node, observation.of(node.name).cluster) for node in absent)

@@ -248,7 +248,7 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Progress,
     """
     deadline = time.monotonic() + seconds
     while True:
-        used = time.process_time()
+        used_before = time.process_time()
         problem = steady_state.find_problem(access)
         if problem is None and settle_seconds:
             time.sleep(settle_seconds)  # without a look meanwhile, which would take processor time from the clients
@@ -259,4 +259,4 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Progress,
             if seconds:
                 report_progress(f"  not healthy after {seconds:g} s: {problem}")
             return problem
-        time.sleep(max(POLL_SECONDS, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used)))
+        time.sleep(max(POLL_SECONDS, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used_before)))
