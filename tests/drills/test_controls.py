@@ -17,7 +17,7 @@ from tests.drills.doctor import DOCTORED, Doctored
 from tests.drills.drilling import FAST, answers, heal, journal_of, run_drill
 from tests.drills.rows import Row, judge
 from tests.drills.seeded import PROMISED, Control, drills_of, of_topology
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, NoAnswer, Stack, throw_away_stack
 from tests.waiting import wait_until
 from topologies.drills import steady_state
 from topologies.drills.definition import find
@@ -25,6 +25,7 @@ from topologies.drills.history import read_history
 from topologies.drills.judge.evaluate import judge_history
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import EXIT_CODES, Journal, result_of
+from topologies.drills.run import EARLIER_RUN
 from topologies.drills.runner import DrillRequest, criteria_of
 from topologies.errors import ExitCode
 from topologies.stack.inventory import Access, Topology
@@ -106,8 +107,10 @@ class Controls:
     def test_the_seeded_fault_is_caught(self, intact: SeededStack, control: Control, tmp_path: Path, show_row: ShowRow) -> None:
         intact.undo = seed(intact.access, control.steps)
         result = run_drill(intact.stack, control.drill, tmp_path, *OPTIONS).answered()
-        found = answers(journal_of(result, tmp_path)) if (tmp_path / "journal.json").exists() else None
-        caught, by = judge(control, result.code, result.text, found)
+        journal = journal_of(result, tmp_path) if (tmp_path / "journal.json").exists() else None
+        caught, by = judge(control, result.code, result.text, answers(journal) if journal else None)
+        if not caught and journal and any(note.startswith(EARLIER_RUN) for note in journal.notes):
+            raise NoAnswer(f"a void run may have restarted a node, which then lacks the seeded fault: {result.told()}")
         show_row(Row(self.topology, control.seeded, control.drill, by, caught, result.seconds))
         assert caught, f"{by}\n{result.told()}"
 

@@ -21,6 +21,8 @@ MAX_ATTEMPTS = 4
 """How often a drill is run whose result is void because the machine stalled."""
 REPEAT_SECONDS = 180.0
 """No further run begins later than that: a machine that stalled for so long will not be quiet soon."""
+EARLIER_RUN = "An earlier run was void because the machine stalled, and may have changed the stack"
+"""Begins the note that a report has for each such run. A restarted node, for example, has lost the settings made by hand."""
 STEADY_SECONDS_AFTER_REFUSAL = 10.0
 """How long a drill waits for a healthy stack if the one before it has already waited in vain."""
 SEVERITY = (ExitCode.OK, ExitCode.UNKNOWN, ExitCode.BROKEN, ExitCode.INTERRUPTED, ExitCode.MISSED)
@@ -93,11 +95,13 @@ def _run_and_report(access: Access, request: DrillRequest, report_progress: Prog
     """Run a drill, again while the machine stalls too much to measure anything, and write the report of the last run."""
     with _stack_for(access, request, report_progress) as (first_access, own_request):
         own_access, deadline = first_access, time.monotonic() + REPEAT_SECONDS
+        notes = own_request.notes
         for attempts_left in reversed(range(MAX_ATTEMPTS)):
-            result = DrillRunner(own_access, own_request, report_progress).run()
+            result = DrillRunner(own_access, replace(own_request, notes=notes), report_progress).run()
             if not (result.is_void and attempts_left and time.monotonic() < deadline):
                 break
             report_progress(f"{request.drill.name} is run again because the machine stalled: {result.summary}")
+            notes = (*notes, f"{EARLIER_RUN}. {result.summary}")
             own_access = _current_access(own_access, request.drill)
         result = result.model_copy(update={"stack": access.inventory.stack})
         _save(result, request)

@@ -18,8 +18,8 @@ from topologies.stack.inventory import Access
 DRILLS = list(catalogue().values())[:4]
 
 
-def journal(code: ExitCode, interrupted: bool = False, stalled: bool = False) -> Any:
-    found = SimpleNamespace(exit_code=code, interrupted=interrupted, is_void=stalled, summary="")
+def journal(code: ExitCode, interrupted: bool = False, stalled: bool = False, summary: str = "") -> Any:
+    found = SimpleNamespace(exit_code=code, interrupted=interrupted, is_void=stalled, summary=summary)
     found.model_copy = lambda update: SimpleNamespace(**{**vars(found), **update})
     return found
 
@@ -78,6 +78,13 @@ def test_a_drill_is_run_again_while_the_machine_stalls_but_not_for_ever(monkeypa
     assert [result.exit_code for result in found] == [ExitCode.OK, ExitCode.UNKNOWN]
     monkeypatch.setattr(run, "REPEAT_SECONDS", 0)
     assert len(run_with(monkeypatch, stalled, drills=1)[2]) == 1, "a slow machine makes each run longer"
+
+
+def test_the_report_names_the_void_runs_before_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    void = [journal(ExitCode.UNKNOWN, stalled=True, summary=summary) for summary in ("3 s.", "4 s.")]
+    _, _, orders = run_with(monkeypatch, *void, journal(ExitCode.OK), journal(ExitCode.OK), drills=2)
+    first, second = f"{run.EARLIER_RUN}. 3 s.", f"{run.EARLIER_RUN}. 4 s."
+    assert [order.notes for order in orders] == [(), (first,), (first, second), ()]
 
 
 @pytest.mark.parametrize(
