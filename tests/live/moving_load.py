@@ -13,13 +13,15 @@ from topologies.errors import ToolkitError
 
 Connect = Callable[[], Any]
 """Opens a client of one place; its writes are never repeated."""
-BATCH = 20
 KEPT = 500
 """Latest batches of each writer that stay in its list and its stream."""
 
 
 class MovingLoad:
-    """Writes new keys in batches, `rate` a second together. Used as a context manager.
+    """Writes `rate` new keys a second together, `batch` at a time. Used as a context manager.
+
+    Batches are frequent, so that some are under way at a cut-over, and small, because every later step has to copy and compare
+    their keys. The data doubles during a step that handles only `rate` keys a second; a busy machine gets down to about 2,000.
 
     Each writer also counts its batches, and appends their numbers to a list and a stream, which would show a write that was made
     twice.
@@ -27,9 +29,9 @@ class MovingLoad:
     `longest_pause` is the longest time between two batches that were acknowledged, of all writers together.
     """
 
-    def __init__(self, places: Sequence[Connect], prefix: str, rate: int = 2000, writers: int = 2) -> None:
-        self._places, self._prefix = places, prefix
-        self._wait = BATCH * writers / rate
+    def __init__(self, places: Sequence[Connect], prefix: str, rate: int = 400, batch: int = 4, writers: int = 2) -> None:
+        self._places, self._prefix, self._batch = places, prefix, batch
+        self._wait = batch * writers / rate
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self.ledger = Ledger()
@@ -73,7 +75,7 @@ class MovingLoad:
         place, number, client = 0, 0, None
         while not self._stop.is_set():
             number += 1
-            batch = {f"{self._prefix}:{writer}:{number}:{item}": f"{number}-{item}" for item in range(BATCH)}
+            batch = {f"{self._prefix}:{writer}:{number}:{item}": f"{number}-{item}" for item in range(self._batch)}
             began = time.monotonic()
             try:
                 client = client or self._places[place % len(self._places)]()
@@ -99,8 +101,8 @@ class MovingLoad:
         with self._lock:
             kept = {key: value for (key, value), reply in zip(batch.items(), replies, strict=False) if reply is True}
             self.ledger.acknowledged |= kept
-            self.ledger.unknown += 0 if replies else BATCH
-            counted, appended = replies[BATCH : BATCH + 2] or (None, None)
+            self.ledger.unknown += 0 if replies else len(batch)
+            counted, appended = replies[len(batch) : len(batch) + 2] or (None, None)
             self.counted[writer] += isinstance(counted, int)
             self._last[writer] = number if isinstance(appended, int) else self._last[writer]
             self.uncertain[writer] += not isinstance(counted, int | redis.ResponseError)

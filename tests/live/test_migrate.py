@@ -38,8 +38,8 @@ SILENT_SECONDS, FAILURE_AFTER_SECONDS = 30, 2
 KEYS = int(os.environ.get("MIGRATED_KEYS", "100000"))
 IS_PROOF = KEYS >= 1_000_000
 """What the guide promises, for a machine that does nothing else."""
-RATE, MOST_PAUSE_SECONDS = (10_000, 1.0) if IS_PROOF else (2000, 2.5)
-"""Writes a second, and how long they may pause. Other tests run on the same processors."""
+LOAD, MOST_PAUSE_SECONDS = ({"rate": 10_000, "batch": 20}, 1.0) if IS_PROOF else ({}, 2.5)
+"""How much applications write, and how long they may pause. Other tests run on the same processors."""
 
 
 @pytest.fixture
@@ -67,7 +67,7 @@ def break_off_cut_over(stack: Stack) -> None:
 
 def test_a_plain_redis_moves_into_a_cluster_and_back(stack: Stack, source: PlainSource, record_property: Record) -> None:
     access = stack.access()
-    with MovingLoad([source.client, lambda: plain_client(access)], "moving", RATE) as load:
+    with MovingLoad([source.client, lambda: plain_client(access)], "moving", **LOAD) as load:
         migrate(stack, "plan", "--from", source.url).ok().says("standalone", "cluster client")
         began = time.monotonic()
         ran = migrate(stack, "run", "--from", source.url).ok()
@@ -82,7 +82,7 @@ def test_a_plain_redis_moves_into_a_cluster_and_back(stack: Stack, source: Plain
             client.set("late", 1)
         if not IS_PROOF:
             return_and_move_again(stack, source, load, record_property)
-    assert len(load.ledger.acknowledged) > 5000
+    assert len(load.ledger.acknowledged) > 2000
     assert load.problems(plain_client(access)) == []
     migrate(stack, "confirm").ok()
     stack.script("status").ok()
@@ -174,7 +174,7 @@ def test_failures_of_servers_and_of_the_network_only_cost_time(stack: Stack, rec
     """Each happens during a copy: it goes on, or says that it starts again."""
     access = stack.access()
     durable = ("--appendonly", "yes", "--appendfsync", "always", "--enable-debug-command", "yes")
-    with plain_source(*durable, password=PASSWORD) as origin:
+    with plain_source(*durable, "--repl-backlog-size", "256kb", password=PASSWORD) as origin:
         origin.fill(KEYS)
         places = [origin.beside_network, lambda: plain_client(access)]
         with MovingLoad(places, "trouble") as load, ThreadPoolExecutor(1) as pool:

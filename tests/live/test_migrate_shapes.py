@@ -77,7 +77,7 @@ def test_a_managed_service_forbids_most_of_it(stack: Stack) -> None:
             )
         origin.fill(20_000)
         url = f"redis://guest@127.0.0.1:{origin.port}"
-        with MovingLoad([origin.client], "managed", 200) as load:
+        with MovingLoad([origin.client], "managed", rate=200, batch=20) as load:
             migrate(stack, "run", "--from", url, "--replace", password=PASSWORD).ok().says("reading its keys")
             migrate(stack, "cut-over", password=PASSWORD).failed().says("--stopped")
             migrate(stack, "cut-over", "--stopped", password=PASSWORD).failed().says("still write")
