@@ -201,19 +201,17 @@ class Flow:
     def reach(self, offset: int, seconds: float = SILENCE_SECONDS) -> None:
         """Pass on every change up to an offset of the source, and leave no key stale."""
         deadline = time.monotonic() + seconds
-        while self._stream.offset < offset or self._router.stale:
+        while self._stream.offset < offset or self._router.stale or not self._confirm():
             self.follow(wait=False)
             if time.monotonic() > deadline:
                 raise Unreachable(f"the changes of the source up to {offset:,} have not arrived within {seconds:g} s")
-        self.settle()
 
-    def settle(self) -> None:
-        """Wait until the target has confirmed everything."""
+    def _confirm(self) -> bool:
+        """Wait for all answers of the target; returns False when it has refused a change, whose keys are stale then."""
         self._commit(everywhere=True)
-        while failed := [one for writer in self._writers.values() for one in writer.finish()]:
-            self._repeat(failed)
-            self.follow(wait=False)
-            self._commit(everywhere=True)
+        for writer in self._writers.values():
+            self._repeat(writer.finish())
+        return not self._router.stale
 
     @property
     def stale(self) -> int:
