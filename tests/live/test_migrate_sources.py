@@ -126,6 +126,8 @@ def test_a_source_that_cuts_off_every_replica() -> None:
         "0",
         "--rdb-key-save-delay",
         "100",
+        "--repl-rdb-channel",
+        "no",  # with it, Redis 8 sends the changes while it saves, and few have to wait
     )
     with plain_source(*limits) as origin, ThreadPoolExecutor(1) as pool:
         origin.fill(20_000)
