@@ -1,7 +1,9 @@
 """Locks and processes that a killed Pulumi leaves behind, told apart from those of a Pulumi that runs."""
 
+import contextlib
 import json
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -19,6 +21,10 @@ PROC = Path("/proc")
 PLUGIN_EXIT_SECONDS = 5.0
 PLUGIN_PREFIXES = ("pulumi-language-", "pulumi-resource-")
 DYNAMIC_PROVIDER = ["-m", "pulumi.dynamic"]
+ENGINE_ADDRESS = re.compile(r"127\.0\.0\.1:(\d{1,5})")
+NAMESPACES = ("ns/pid", "ns/net")
+LISTENING = "0A"
+"""State of a socket in /proc/net/tcp."""
 
 
 @dataclass(frozen=True)
@@ -76,11 +82,17 @@ def process_name(pid: int) -> str | None:
         answer = subprocess.run(["ps", "-o", "comm=", "-p", str(pid)], capture_output=True, text=True, check=False)
         return answer.stdout.strip().rsplit("/", 1)[-1] or None
     try:
-        text = (PROC / str(pid) / "stat").read_text()
+        name, state, _parent = _status(pid)
     except OSError:
         return None
-    name, _, rest = text.partition("(")[2].rpartition(")")
-    return None if rest.split()[0] == "Z" else name
+    return None if state == "Z" else name
+
+
+def _status(pid: int) -> tuple[str, str, int]:
+    """Name, state and parent of a process; raises OSError when it is gone or hidden."""
+    name, _, rest = (PROC / str(pid) / "stat").read_text(errors="replace").partition("(")[2].rpartition(")")
+    state, parent, *_ = rest.split()
+    return name, state, int(parent)
 
 
 @dataclass(frozen=True)
@@ -94,7 +106,7 @@ class PluginProcess:
 
 def parse_plugin(pid: int, command: list[str]) -> PluginProcess | None:
     """The plugin that has this command line; None when it belongs to another program."""
-    if len(command) < 2 or ":" not in command[-1]:
+    if len(command) < 2 or not ENGINE_ADDRESS.fullmatch(command[-1]):
         return None
     for word in command[:2]:
         name = word.rsplit("/", 1)[-1]
@@ -105,43 +117,61 @@ def parse_plugin(pid: int, command: list[str]) -> PluginProcess | None:
     return None
 
 
-def _plugins() -> Iterator[PluginProcess]:
-    """This user's plugin processes that work in this folder."""
-    for entry in PROC.glob("[0-9]*"):
-        try:
-            if entry.stat().st_uid != os.getuid() or entry.joinpath("cwd").readlink() != PROJECT_FOLDER:
-                continue
-            command = entry.joinpath("cmdline").read_bytes().rstrip(b"\0").decode(errors="replace").split("\0")
-        except OSError:
-            continue
-        plugin = parse_plugin(int(entry.name), command)
-        if plugin is not None:
-            yield plugin
+def _is_ours(process: Path) -> bool:
+    """Whether a process belongs to this user and this project, and means by a process id and by 127.0.0.1 what we mean."""
+    return (
+        process.stat().st_uid == os.getuid()
+        and (process / "cwd").samefile(PROJECT_FOLDER)
+        and all((process / name).readlink() == (PROC / "self" / name).readlink() for name in NAMESPACES)
+    )
+
+
+def _descends_from_pulumi(pid: int) -> bool:
+    while pid:
+        name, _state, pid = _status(pid)
+        if name == "pulumi":
+            return True
+    return False
 
 
 def answers(address: str) -> bool:
-    """Whether something listens at host:port."""
-    host, _, port = address.rpartition(":")
-    try:
-        with socket.create_connection((host, int(port)), timeout=1):
-            return True
-    except (OSError, ValueError):
+    """Whether something listens at the port of an engine's address.
+
+    Asks the kernel's socket table, because a connection also fails when the listener is merely overloaded.
+    """
+    engine = ENGINE_ADDRESS.fullmatch(address)
+    if engine is None:
         return False
+    sockets = [line.split() for line in (PROC / "self/net/tcp").read_text().splitlines()[1:]]
+    return any(state == LISTENING and local.endswith(f":{int(engine[1]):04X}") for _, local, _, state, *_ in sockets)
+
+
+def _orphans() -> Iterator[PluginProcess]:
+    """Plugins that are proven to be ours and to have lost their Pulumi. What cannot be read proves nothing."""
+    if (PROC / "self").resolve().name != str(os.getpid()):
+        return  # no /proc, or that of another PID namespace, whose numbers name other processes here
+    for process in PROC.glob("[0-9]*"):
+        try:
+            command = (process / "cmdline").read_bytes().rstrip(b"\0").decode(errors="replace").split("\0")
+            plugin = parse_plugin(int(process.name), command)
+            if plugin and _is_ours(process) and not _descends_from_pulumi(plugin.pid) and not answers(plugin.engine):
+                yield plugin
+        except OSError:
+            continue
 
 
 def end_orphaned_plugins() -> None:
     """End plugins whose Pulumi was killed: they never end by themselves, and could still finish their last request."""
-    orphans = [plugin for plugin in _plugins() if not answers(plugin.engine)]
+    ended: dict[int, str] = {}
     for number in (signal.SIGTERM, signal.SIGKILL):
-        running = [plugin for plugin in orphans if process_name(plugin.pid) is not None]
-        for plugin in running:
-            try:
+        orphans = list(_orphans())  # proven anew for each signal: a process id may be reused during the wait
+        for plugin in orphans:
+            with contextlib.suppress(ProcessLookupError):
                 os.kill(plugin.pid, number)
-            except ProcessLookupError:
-                continue
+            ended[plugin.pid] = plugin.name
         deadline = time.monotonic() + PLUGIN_EXIT_SECONDS
-        while any(process_name(plugin.pid) for plugin in running) and time.monotonic() < deadline:
+        while any(process_name(plugin.pid) for plugin in orphans) and time.monotonic() < deadline:
             time.sleep(0.05)
-    if orphans:
-        names = ", ".join(plugin.name for plugin in orphans)
-        print(f"recover: ended {len(orphans)} processes that a killed Pulumi left running ({names})", flush=True)
+    if ended:
+        names = ", ".join(ended.values())
+        print(f"recover: ended {len(ended)} processes that a killed Pulumi left running ({names})", flush=True)

@@ -3,18 +3,17 @@
 import json
 import os
 import shutil
+import signal
 import socket
 import subprocess
-import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 from topologies.errors import Busy, InvalidInput
-from topologies.paths import PROJECT_FOLDER
-from topologies.stack import pulumi
+from topologies.stack import pulumi, pulumi_processes
 from topologies.stack.pulumi import release_stale_locks
 from topologies.stack.pulumi_processes import (
     PluginProcess,
@@ -27,22 +26,37 @@ from topologies.stack.pulumi_processes import (
 )
 from topologies.stack.stack_config import PROJECT
 
+PLUGIN = "pulumi-resource-trial"
+
+
+@pytest.fixture
+def project(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
+    """A project folder of its own, so that only processes of the test can be ended."""
+    monkeypatch.setattr(pulumi_processes, "PROJECT_FOLDER", tmp_path)
+    return tmp_path
+
+
+@pytest.fixture
+def nobody() -> Iterator[str]:
+    """An address that is reserved for the test, and where nothing listens."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{reserved.getsockname()[1]}"
+
+
+def script(path: Path, text: str) -> Path:
+    path.write_text(f"#!/bin/sh\n{text}\n")
+    path.chmod(0o755)
+    return path
+
 
 @contextmanager
-def running(name: str, folder: Path, argument: str = "60", cwd: Path = PROJECT_FOLDER) -> Iterator[subprocess.Popen[bytes]]:
-    """A process called `name`: a script that waits, given `argument`."""
-    program = folder / name
-    program.write_text("#!/bin/sh\nread -r line\n")
-    program.chmod(0o755)
-    process = subprocess.Popen([program, argument], stdin=subprocess.PIPE, cwd=cwd)
-    deadline = time.monotonic() + 5
-    while not Path(f"/proc/{process.pid}/cmdline").read_bytes():  # the kernel fills it in a moment after exec
-        assert time.monotonic() < deadline
-    try:
+def running_plugin(folder: Path, engine: str, starter: Sequence[str | Path] = ()) -> Iterator[subprocess.Popen[bytes]]:
+    """A plugin that works in `folder`. It ends with 0 when its input ends, so any other exit code shows a signal."""
+    command = [*starter, script(folder / PLUGIN, "echo ready; read -r line; exit 0"), engine]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=folder) as process:
+        assert process.stdout.readline() == b"ready\n"
         yield process
-    finally:
-        process.kill()
-        process.communicate()
 
 
 @pytest.fixture
@@ -99,34 +113,53 @@ def test_other_backends_keep_their_locks_to_themselves(backend: Path, monkeypatc
     assert locks_of("shop") == ()
 
 
-def test_a_plugin_without_its_engine_is_ended(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{closed.getsockname()[1]}"
-    with running("pulumi-resource-trial", tmp_path, address) as plugin:
+def test_a_plugin_without_its_engine_is_ended(project: Path, nobody: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with running_plugin(project, nobody) as plugin:
         end_orphaned_plugins()
-        assert plugin.wait(5) != 0
-    assert "pulumi-resource-trial" in capsys.readouterr().out
+    assert plugin.returncode == -signal.SIGTERM
+    assert PLUGIN in capsys.readouterr().out
 
 
-def test_a_plugin_whose_engine_answers_is_left_alone(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as engine:
-        address = f"127.0.0.1:{engine.getsockname()[1]}"
-        assert answers(address)
-        with running("pulumi-resource-trial", tmp_path, address) as plugin:
+def test_a_plugin_whose_engine_listens_is_left_alone_even_if_that_accepts_no_connection(project: Path) -> None:
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as engine, socket.create_connection(engine.getsockname()):
+        with running_plugin(project, f"127.0.0.1:{engine.getsockname()[1]}") as plugin:
             end_orphaned_plugins()
-            assert plugin.poll() is None
+        assert plugin.returncode == 0
 
 
-def test_a_plugin_of_another_project_is_left_alone(tmp_path: Path) -> None:
-    with running("pulumi-resource-trial", tmp_path, "127.0.0.1:1", cwd=tmp_path) as plugin:
+def test_a_plugin_whose_pulumi_lives_is_left_alone(project: Path, nobody: str) -> None:
+    with running_plugin(project, nobody, [script(project / "pulumi", '"$@"; exit $?')]) as parent:
         end_orphaned_plugins()
-        assert plugin.poll() is None
+    assert parent.returncode == 0
 
 
-@pytest.mark.parametrize("address", ["127.0.0.1:1", "nonsense", "127.0.0.1:port"])
-def test_an_address_where_nobody_listens_does_not_answer(address: str) -> None:
-    assert not answers(address)
+def test_a_plugin_in_another_network_namespace_is_left_alone(project: Path, nobody: str) -> None:
+    unshare = ["unshare", "--user", "--map-root-user", "--net"]
+    if not shutil.which("unshare") or subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
+        pytest.skip("this machine allows no network namespace")
+    with running_plugin(project, nobody, unshare) as plugin:
+        end_orphaned_plugins()
+    assert plugin.returncode == 0
+
+
+def test_a_plugin_of_another_project_is_left_alone(project: Path, nobody: str) -> None:
+    (project / "other").mkdir()
+    with running_plugin(project / "other", nobody) as plugin:
+        end_orphaned_plugins()
+    assert plugin.returncode == 0
+
+
+@pytest.mark.parametrize("engine", ["engine.invalid:39861", "127.0.0.1:port", "unix:/run/engine"])
+def test_a_plugin_whose_engine_cannot_be_looked_for_is_left_alone(project: Path, engine: str) -> None:
+    with running_plugin(project, engine) as plugin:
+        end_orphaned_plugins()
+    assert plugin.returncode == 0
+
+
+def test_only_a_listening_socket_answers(nobody: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as engine:
+        assert answers(f"127.0.0.1:{engine.getsockname()[1]}")
+    assert not answers(nobody)
 
 
 @pytest.mark.parametrize("text", ["", "{}", "[]", "null", '{"pid": "x", "username": "", "hostname": "", "timestamp": ""}'])
