@@ -12,7 +12,7 @@ from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.load.client_containers import MAIN_OCTET, client_container
 from topologies.drills.load.launcher import ClientProcess, start_process
 from topologies.drills.load.load_plan import Load, client_settings
-from topologies.drills.lock import drill_lock
+from topologies.drills.lock import load_lock
 from topologies.drills.steady_state import require_steady
 from topologies.errors import UsageError
 from topologies.health.slots import cluster_slots
@@ -51,7 +51,7 @@ def run(access: Access, load: LoadSettings, rounds: int, report: Callable[[Round
         "read_share": load.read_share,
         "value_bytes": load.value_bytes,
     }
-    with drill_lock(containers, "a benchmark"), contextlib.ExitStack() as started:
+    with load_lock(containers, "a benchmark"), contextlib.ExitStack() as started:
         started.callback(owned_objects.remove_own, containers.client, PURPOSE, inventory.stack)
         container = client_container(inventory, "load", MAIN_OCTET)
         processes: list[ClientProcess] = []

@@ -27,6 +27,8 @@ from topologies.reshard.proposal import Proposal, propose
 from topologies.reshard.run import MoveResult, abort, carry_out, resume
 from topologies.reshard.slot_plan import Measure, total
 from topologies.reshard.throttle import Limits
+from topologies.stack.inventory import Access
+from topologies.stack.lock import RESHARD, alone
 from topologies.stack.pulumi import load_access
 
 PRINT_SECONDS = 2.0
@@ -80,7 +82,7 @@ def main(
         if as_json and not plan:
             print_json({"plan": plan_json(proposal), "done": None})
         return
-    with noted(access.inventory, "reshard"), show_progress(make_console(stderr=True)) as (report, watch):
+    with _moving(access) as (report, watch):
         result = carry_out(access, proposal, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json, proposal)
 
@@ -95,7 +97,7 @@ def resume_command(
 ) -> None:
     """Continue a move that was interrupted, on this or on another machine."""
     access = load_access(stack_of(context, stack))
-    with noted(access.inventory, "reshard"), show_progress(make_console(stderr=True)) as (report, watch):
+    with _moving(access) as (report, watch):
         result = resume(access, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json)
 
@@ -111,7 +113,7 @@ def abort_command(
 ) -> None:
     """Stop a move: half-moved slots are finished, all others stay where they are."""
     access = load_access(stack_of(context, stack))
-    with noted(access.inventory, "reshard"), show_progress(make_console(stderr=True)) as (report, watch):
+    with _moving(access) as (report, watch):
         result = abort(access, back, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json)
 
@@ -167,6 +169,14 @@ def show_plan(console: Console, proposal: Proposal) -> None:
         console.print(line)
     for name in proposal.emptied:
         console.print(f"{name} gives all of its slots away and stays, empty")
+
+
+@contextmanager
+def _moving(access: Access) -> Iterator[tuple[Callable[[str], None], Callable[[Progress], None]]]:
+    """Hold the lock of a reshard, and show its progress."""
+    inventory = access.inventory
+    with alone(inventory.stack, RESHARD), noted(inventory, "reshard"), show_progress(make_console(stderr=True)) as callbacks:
+        yield callbacks
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from docker.errors import APIError, NotFound
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.errors import Busy, Unreachable
 from topologies.hosts import owned_objects
+from topologies.stack.lock import DRILL, alone
 from topologies.stack.runs import is_alive
 
 PURPOSE = "drill-lock"
@@ -26,7 +27,14 @@ def lock_name(stack: str) -> str:
 
 @contextlib.contextmanager
 def drill_lock(containers: StackContainers, drill: str) -> Iterator[None]:
-    """Hold the lock of the stack. Raises Busy with who holds it, since when, and what to do if that drill is dead."""
+    """Hold the locks of a drill. Raises Busy while other load runs, or an operation that a drill excludes."""
+    with load_lock(containers, drill), alone(containers.inventory.stack, DRILL):
+        yield
+
+
+@contextlib.contextmanager
+def load_lock(containers: StackContainers, drill: str) -> Iterator[None]:
+    """Keep other drills and benchmarks out. Raises Busy with who holds the lock, since when, and what to do if that is dead."""
     stack = containers.inventory.stack
     holder = f"{drill}, by {getpass.getuser()} on {socket.gethostname()} (process {os.getpid()})"
     since = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")

@@ -37,11 +37,14 @@ def backend_url(project: Path = PROJECT_FOLDER) -> str:
     return str(url or _last_login() or CLOUD_SERVICE)
 
 
+def pulumi_home() -> Path:
+    return Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser()
+
+
 def _last_login() -> str | None:
     """The backend of `pulumi login`."""
-    home = Path(os.environ.get("PULUMI_HOME") or "~/.pulumi").expanduser()
     try:
-        found = json.loads((home / "credentials.json").read_text()).get("current")
+        found = json.loads((pulumi_home() / "credentials.json").read_text()).get("current")
     except (OSError, ValueError):
         return None
     return str(found) if found else None
@@ -52,11 +55,11 @@ def local_backend(folder: Path) -> str:
     return f"{FILE_SCHEME}{folder}{WITHOUT_METADATA}"
 
 
-def backend_folder(url: str) -> Path | None:
-    """The folder of a local backend; None for any other backend."""
+def backend_folder(url: str, project: Path = Path()) -> Path | None:
+    """The folder of a local backend, for a Pulumi that runs in the folder `project`; None for any other backend."""
     if not url.startswith(FILE_SCHEME):
         return None
-    return Path(url.removeprefix(FILE_SCHEME).partition("?")[0]).expanduser().resolve()
+    return (project / Path(url.removeprefix(FILE_SCHEME).partition("?")[0]).expanduser()).resolve()
 
 
 def owner_id(stack: str, url: str | None = None) -> str:

@@ -21,6 +21,7 @@ from topologies.spec.stack_name import STACK_NAME
 from topologies.stack import other_project
 from topologies.stack.absent_hosts import absent_hosts, excluded, resources_on
 from topologies.stack.inventory import Access, parse_access
+from topologies.stack.lock import UPDATE as UPDATE  # noqa: PLC0414 - callers of `up` take it from here
 from topologies.stack.lock import alone, require_none
 from topologies.stack.ownership import WITHOUT_METADATA, backend_url
 from topologies.stack.pulumi_processes import locks_of, require_dead
@@ -28,8 +29,6 @@ from topologies.stack.stack_config import PROJECT
 
 QUERY_SECONDS = 120
 UPDATE_SECONDS = 600
-UPDATE = "update"
-"""Name of the lock that everything holds which changes a stack through Pulumi."""
 ONE_STATE_WRITE = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """Has Pulumi write the state once, at the end, not twice for each resource, which takes minutes with a hundred nodes.
 
