@@ -1,4 +1,4 @@
-"""Byte sizes as Redis writes them: 256mb is 256 * 1024**2, 256m is 256 * 1000**2."""
+"""Byte sizes as Redis writes them: 256mb is 256 * 1024**2, 256m is 256 * 1000**2. Kubernetes' 256Mi is 256mb."""
 
 import re
 from decimal import Decimal
@@ -9,9 +9,10 @@ from pydantic import BeforeValidator, Field
 KIB, MIB, GIB = 1024, 1024**2, 1024**3
 MAX_BYTES = 1024**5
 """Upper end of all sizes: far above any machine, far below what the server's own counters hold."""
-SIZE_PATTERN = r"^\d{1,16}(\.\d{1,9})?\s*([kKmMgG]?[bB]?|[kKmMgG]i[bB])$"
+SIZE_PATTERN = r"^\d{1,16}(\.\d{1,9})?\s*([kKmMgG]?[bB]?|[kKmMgG][iI][bB]?)$"
 _UNITS = {
-    "": 1, "b": 1, "k": 1000, "kb": KIB, "kib": KIB, "m": 1000**2, "mb": MIB, "mib": MIB, "g": 1000**3, "gb": GIB, "gib": GIB,
+    "": 1, "b": 1, "k": 1000, "m": 1000**2, "g": 1000**3,
+    "kb": KIB, "ki": KIB, "kib": KIB, "mb": MIB, "mi": MIB, "mib": MIB, "gb": GIB, "gi": GIB, "gib": GIB,
 }  # fmt: skip
 _SIZE = re.compile(SIZE_PATTERN)
 _NUMBER = re.compile(r"^[\d.]+")

@@ -16,7 +16,7 @@ from topologies.plan.certificates import certified_names
 from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import make_plan
 from topologies.plan.text_view import plan_data, plan_view
-from topologies.spec.load import parse_spec, read_text
+from topologies.spec.load import decode, parse_spec, read_text
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.ca_folder import ca_folder, read_ca_folder
 
@@ -71,7 +71,7 @@ def main(
     memory = machine_memory_bytes()
     overrides = overrides_of(settings or [])
     try:
-        text = sys.stdin.read() if file == STDIN else read_text(Path(file))
+        text = decode(sys.stdin.buffer.read(), source) if file == STDIN else read_text(Path(file))
         loaded = parse_spec(text, overrides, source=source, stack=name)
     except InvalidInput as error:
         if json:

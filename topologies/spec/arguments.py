@@ -14,13 +14,13 @@ class AofArgs(TypedDict, total=False):
 class BackupObjectivesArgs(TypedDict, total=False):
     """Recovery objectives, checked by `status`, rehearsals and drills."""
 
-    rpo_seconds: float | None
+    rpo_seconds: float | str | None
     """maximum age of the newest complete backup; default: not checked"""
-    rto_seconds: float | None
+    rto_seconds: float | str | None
     """maximum time of a rehearsal until writes are accepted; default: not checked"""
-    rehearsal_hours: float | None
+    rehearsal_hours: float | str | None
     """maximum age of the last successful rehearsal; default: not checked"""
-    lag_seconds: float
+    lag_seconds: float | str
     """with point_in_time: maximum lag of the archive in the repository"""
 
 
@@ -30,15 +30,15 @@ class ObjectivesArgs(TypedDict, total=False):
     writes: Literal["plain", "wait-all"] | None
     """how the application writes, and drills do likewise: plain, or wait-all (WAIT for every replica, its answer checked);
     default plain"""
-    unavailable: Mapping[Literal["crash", "hang", "partition", "split", "power-loss", "restart", "stop", "switchover", "replica", "quorum", "disk", "slow", "data-loss"], float | Literal["bound", "any"]]
+    unavailable: Mapping[Literal["crash", "hang", "partition", "split", "power-loss", "restart", "stop", "switchover", "replica", "quorum", "disk", "slow", "data-loss"], float | str | Literal["bound", "any"]]
     """how long a shard that was hit may refuse writes, by kind of fault: seconds, bound or any"""
-    others_unavailable: float | Literal["any"] | None
+    others_unavailable: float | str | Literal["any"] | None
     """longest gap between writes on shards that were not hit: seconds or any"""
-    lost: Mapping[Literal["crash", "hang", "partition", "split", "power-loss", "restart", "stop", "switchover", "replica", "quorum", "disk", "slow", "data-loss"], float | Literal["any"]]
+    lost: Mapping[Literal["crash", "hang", "partition", "split", "power-loss", "restart", "stop", "switchover", "replica", "quorum", "disk", "slow", "data-loss"], float | str | Literal["any"]]
     """acknowledged writes that may be lost, by kind of fault: seconds of writes (0: not a single one) or any"""
-    two_primaries: float | Literal["bound", "any"] | None
+    two_primaries: float | str | Literal["bound", "any"] | None
     """how long two nodes of one shard may both acknowledge writes: seconds, bound or any"""
-    redundancy: float | Literal["any"] | None
+    redundancy: float | str | Literal["any"] | None
     """time from heal until all replicas are in sync: seconds or any"""
 
 
@@ -55,9 +55,9 @@ class RetentionArgs(TypedDict, total=False):
     """the last backup of each ISO week, for this number of weeks"""
     monthly: int
     """the last backup of each month, for this number of months"""
-    window_hours: int
+    window_hours: int | str
     """every backup of the last hours, and the one before them"""
-    point_in_time_hours: int
+    point_in_time_hours: int | str
     """how far back point-in-time recovery reaches"""
 
 
@@ -76,9 +76,9 @@ class BackupSettingsArgs(TypedDict, total=False):
     """PEM file with the certificates of a private CA that signed the one of the repository's server"""
     source: Literal["replica", "primary"]
     """which node of a shard is read; without a replica in sync it is the primary"""
-    max_lag_seconds: int
+    max_lag_seconds: int | str
     """a replica that has not heard from its primary for longer is not read"""
-    pause_milliseconds: int
+    pause_milliseconds: int | str
     """longest pause of writes to back up all shards at the same moment; 0: no pause"""
     rate_limit: int | str | None
     """read limit per second for all shards together, for example 40mb; default: no limit"""
@@ -100,7 +100,7 @@ class ChangeArgs(TypedDict, total=False):
 class ClusterArgs(TypedDict, total=False):
     """How the nodes of a cluster detect failures."""
 
-    node_timeout_seconds: float
+    node_timeout_seconds: float | str
     """silence after which a node counts as failing"""
     full_coverage: bool
     """refuse all reads and writes while any slot has no node"""
@@ -161,7 +161,7 @@ class LimitsArgs(TypedDict, total=False):
     """processes and threads of the server's user on one Docker host (the kernel counts per user)"""
     files: int
     """open files; also limits the number of clients"""
-    stop_timeout_seconds: int
+    stop_timeout_seconds: int | str
     """time to stop before a node is killed: handover, shutdown-timeout, saving maxmemory at 100 MB/s, margin"""
 
 
@@ -221,14 +221,15 @@ class ReplicationArgs(TypedDict, total=False):
     """How replicas follow their primary."""
 
     backlog: int | str
-    """how much a replica may miss and still catch up without a full resync"""
+    """how much a replica may miss and still catch up without a full resync; default 64mb, or a quarter of a maxmemory below
+    128mb"""
     replica_buffer: int | str
     """unsent replication data at which a slow replica is disconnected"""
     min_replicas_to_write: int
     """a primary with fewer live replicas refuses writes; default 0 (sentinel with 2 or more replicas: 1)"""
-    max_lag_seconds: int
+    max_lag_seconds: int | str
     """a replica that is silent for longer does not count; default 5, with sentinel at most down_after_seconds"""
-    diskless_sync_delay_seconds: int
+    diskless_sync_delay_seconds: int | str
     """wait for more replicas before a full resync starts"""
 
 
@@ -263,9 +264,9 @@ class SentinelArgs(TypedDict, total=False):
     """number of sentinels"""
     quorum: int
     """sentinels that must agree that the primary is down; default: a majority"""
-    down_after_seconds: float
+    down_after_seconds: float | str
     """silence after which a node counts as down"""
-    failover_timeout_seconds: int
+    failover_timeout_seconds: int | str
     """half the time after which sentinels that could not agree retry a failover"""
     service: str
     """name under which clients ask for the primary"""
@@ -284,9 +285,11 @@ class TlsSettingsArgs(TypedDict, total=False):
 class CommonArgs(TypedDict, total=False):
     """Arguments of every topology."""
 
-    engine: EngineArgs
+    engine: EngineArgs | Literal["redis", "valkey"]
+    """a section, or only its name"""
     memory: MemoryArgs
-    persistence: PersistenceArgs
+    persistence: PersistenceArgs | Literal["none", "rdb", "aof", "both"]
+    """a section, or only its policy"""
     restart: Literal["immediate", "after-failover", "never"] | None
     """when a node that died restarts; default: the fastest way that loses no replicated data"""
     network: NetworkArgs

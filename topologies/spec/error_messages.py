@@ -1,6 +1,5 @@
 """Turns pydantic's errors into sentences: the value, why it cannot work, and what to write instead."""
 
-import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -16,9 +15,10 @@ from topologies.spec.field_paths import (
     listed,
     names_in,
     near,
-    takes_numbers,
+    takes,
 )
 from topologies.spec.problems import NO_VALUE, SpecFinding, show
+from topologies.spec.spellings import as_flag, time_unit
 
 SAVE_POINTS = "write save points as [seconds, changes], for example [[3600, 1], [60, 10000]]"
 _PATTERNS = {
@@ -30,7 +30,6 @@ _SINGLE_VALUES = {
     "parameters": ("but a server parameter has a single value", "write text, a number, true or false"),
     "users": ("but must be the ACL rules of that user", 'write for example "~report:* +@read +@connection"'),
 }
-_QUOTED = re.compile(r"-?\d+(?:\.\d+)?|true|false", re.IGNORECASE)
 _KEY = "[key]"
 """Last part of an error's location when it is about the name of a field, not its value."""
 _NOT_OURS = "default_factory_not_called"
@@ -60,7 +59,7 @@ def field_path(location: tuple[int | str, ...]) -> str:
 def _options(path: str, info: FieldInfo) -> str:
     """What to write instead."""
     if words := choices(info):
-        return f"use {listed(('seconds (0 or more)', *words) if takes_numbers(info) else words)}"
+        return f"use {listed(('seconds (0 or more)', *words) if takes(info, int, float) else words)}"
     if path.startswith("persistence.rdb.save"):
         return SAVE_POINTS
     if path in ("memory.maxmemory", "replication.backlog", "replication.replica_buffer"):
@@ -141,10 +140,24 @@ def _judgement(error: ErrorDetails, field: str, info: FieldInfo, shown: str) -> 
     if kind == "string_pattern_mismatch" and general_path(field) in _PATTERNS:
         reason, remedy = _PATTERNS[general_path(field)]
         return f"but {reason}", remedy
-    if isinstance(value, str) and kind in ("int_type", "float_type", "bool_type") and _QUOTED.fullmatch(value):
-        return "but is in quotes, which makes it text", "remove the quotes"
-    meant = near(value.lower(), choices(info)) if isinstance(value, str) else ""
+    if ambiguous := _ambiguity(value, general_path(field), info):
+        return ambiguous
+    meant = near(value, choices(info)) if isinstance(value, str) else ""
     return _kind(shown, info, kind), f"did you mean {meant}?" if meant else _options(field, info)
+
+
+def _ambiguity(value: Any, field: str, info: FieldInfo) -> tuple[str, str] | None:
+    """Reason and remedy for text that has several meanings, where a guess could be the opposite of what was meant."""
+    if not isinstance(value, str):
+        return None
+    if choices(info) and as_flag(value) is not None:
+        return "but this field is a choice, not a switch", _options(field, info)
+    if field.startswith("rotation."):
+        reason = "but has no unit" if value.isdecimal() else "which is not a time in known units"
+        return reason, "write a number and s, m, h or d, for example 1h or 90d"
+    if (unit := time_unit(field)) and (value[:1].isdigit() or not choices(info)):
+        return "which is not a time", f"write a number of {unit}, or a time in ms, s, m, h or d such as 30s or 1h30m"
+    return None
 
 
 def _outermost(location: tuple[int | str, ...], field: str, value: Any, data: Mapping[str, Any]) -> tuple[str, Any]:

@@ -7,7 +7,7 @@ from types import UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin
 
 from annotated_types import Ge, Gt, Le
-from pydantic import BaseModel
+from pydantic import BaseModel, SecretStr
 from pydantic.fields import FieldInfo
 
 from topologies.spec.fields_and_defaults import Spec
@@ -83,9 +83,14 @@ def choices(info: FieldInfo) -> tuple[str, ...]:
     return tuple(str(word) for part in _types(info.annotation) if get_origin(part) is Literal for word in get_args(part))
 
 
-def takes_numbers(info: FieldInfo) -> bool:
-    """Whether a field with a list of words accepts numbers, too."""
-    return any(part in (int, float) for part in _types(info.annotation))
+def takes(info: FieldInfo, *kinds: type) -> bool:
+    """Whether a field accepts values of one of these types."""
+    return any(part in kinds for part in _types(info.annotation))
+
+
+def is_section(info: FieldInfo) -> bool:
+    """Whether a field holds further fields or entries."""
+    return section_of(info) is not None or any(get_origin(part) in (dict, Mapping) for part in _types(info.annotation))
 
 
 @cache
@@ -93,7 +98,7 @@ def text_fields() -> frozenset[str]:
     """Paths of fields that are text, so that `version: 8.0` is not read as a number."""
 
     def is_text(info: FieldInfo) -> bool:
-        return all(part is str or get_origin(part) is Literal for part in _types(info.annotation))
+        return all(part in (str, SecretStr) or get_origin(part) is Literal for part in _types(info.annotation))
 
     return frozenset(path for path, info in all_fields().items() if is_text(info))
 
@@ -113,7 +118,7 @@ def names_in(section: str) -> tuple[str, ...]:
 
 def near(word: str, known: Iterable[str]) -> str:
     """The known word that is closest to `word`, or ''."""
-    return next(iter(difflib.get_close_matches(word, list(known), n=1, cutoff=0.6)), "")
+    return next(iter(difflib.get_close_matches(word.lower(), list(known), n=1, cutoff=0.6)), "")
 
 
 def listed(words: Iterable[object]) -> str:

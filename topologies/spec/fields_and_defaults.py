@@ -6,7 +6,7 @@ Types and ranges of single fields are here; what depends on several fields is ch
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
+from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
 
 from topologies.byte_sizes import MIB, Bytes
 from topologies.spec.backup_fields_and_defaults import VOLUME, BackupSettings, RepositoryLocation
@@ -106,7 +106,11 @@ class PersistenceSpec(_Model):
 class ReplicationSpec(_Model):
     """How replicas follow their primary."""
 
-    backlog: Bytes = Field(64 * 1024**2, description="how much a replica may miss and still catch up without a full resync")
+    backlog: Bytes = Field(
+        64 * 1024**2,
+        description="how much a replica may miss and still catch up without a full resync; "
+        "default 64mb, or a quarter of a maxmemory below 128mb",
+    )
     replica_buffer: Bytes = Field(256 * 1024**2, description="unsent replication data at which a slow replica is disconnected")
     min_replicas_to_write: int = Field(
         0,
@@ -266,6 +270,18 @@ class Spec(_Model):
         if isinstance(down_after, int | float) and 0 < down_after < DEFAULT_LAG_SECONDS:
             limits["max_lag_seconds"] = max(2, int(down_after))
         return {**data, "replication": {**limits, **given}}
+
+    @field_validator("replication")
+    @classmethod
+    def _backlog_that_fits(cls, replication: ReplicationSpec, info: ValidationInfo) -> ReplicationSpec:
+        """The backlog counts against maxmemory, so its default shrinks where it would take more than half."""
+        if "backlog" in replication.model_fields_set or not {"topology", "replicas", "memory"} <= info.data.keys():
+            return replication
+        maxmemory = info.data["memory"].maxmemory
+        has_replicas = info.data["topology"] != "standalone" and info.data["replicas"] != 0
+        if not has_replicas or replication.backlog <= maxmemory // 2:
+            return replication
+        return ReplicationSpec.model_construct(replication.model_fields_set, **{**dict(replication), "backlog": maxmemory // 4})
 
     @property
     def shard_count(self) -> int:

@@ -16,6 +16,7 @@ from topologies.spec.field_paths import listed, near
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.problems import SpecFinding, SpecFindings
+from topologies.spec.spellings import SHORTHANDS, standard_spelling, with_minor_version
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
 
 LONGEST_FILE = 1024 * 1024
@@ -53,13 +54,14 @@ def parse_spec(
     if not isinstance(document.data, dict):
         kind = "a list" if isinstance(document.data, list) else "a single value"
         raise InvalidInput(f"{source} holds {kind} where a mapping is needed; write for example topology: cluster")
+    document.data = standard_spelling(document.data)
     apply_overrides(document, overrides or {})
     return _checked(document, stack)
 
 
 def spec_from_data(data: Mapping[str, Any], source: str, stack: str) -> Spec:
     """The spec that a program declares as plain data; raises InvalidInput that lists every problem at once."""
-    loaded = _checked(YamlDocument(dict(data)), stack)
+    loaded = _checked(YamlDocument(standard_spelling(data)), stack)
     loaded.findings.raise_if_invalid(source)
     if loaded.spec is None:
         raise InvalidInput(f"{source} is not a valid spec")
@@ -67,7 +69,7 @@ def spec_from_data(data: Mapping[str, Any], source: str, stack: str) -> Spec:
 
 
 def _checked(document: YamlDocument, stack: str) -> Loaded:
-    spec, refused, wrong_fields = _validate(document.data)
+    spec, refused, wrong_fields = _validate(with_minor_version(document.data))
     found = SpecFindings(problems=(*document.problems, *refused))
     if spec is not None:
         checked = check(spec, stack)
@@ -75,7 +77,12 @@ def _checked(document: YamlDocument, stack: str) -> Loaded:
             problems=(*found.problems, *(one for one in checked.problems if not _mentions(one, wrong_fields))),
             warnings=tuple(one for one in checked.warnings if not _mentions(one, wrong_fields)),
         )
-    return Loaded(None if found.problems else spec, found.located(document.lines))
+    return Loaded(None if found.problems else spec, found.located(_places(document.lines)))
+
+
+def _places(lines: Mapping[str, str]) -> dict[str, str]:
+    """Where each field was given; `persistence: rdb` gives persistence.policy."""
+    return {**{f"{section}.{field}": lines[section] for section, field in SHORTHANDS.items() if section in lines}, **lines}
 
 
 def _validate(data: dict[str, Any]) -> tuple[Spec | None, tuple[SpecFinding, ...], frozenset[str]]:
@@ -126,14 +133,19 @@ def read_text(path: Path) -> str:
         raise InvalidInput(f"{path} is a folder, not a spec; {_others(path / 'spec.yaml')}") from None
     except OSError as error:
         raise InvalidInput(f"{path} cannot be read: {error.strerror}; check its permissions") from None
+    return decode(content, str(path))
+
+
+def decode(content: bytes, source: str) -> str:
+    """The text of a spec, whatever the locale is; raises InvalidInput."""
     if len(content) > LONGEST_FILE:
-        raise InvalidInput(f"{path} has {len(content)} bytes, so it is not a spec; is it the right file?")
+        raise InvalidInput(f"{source} has {len(content)} bytes, so it is not a spec; is it the right file?")
     # Windows PowerShell writes UTF-16 with a byte-order mark.
     encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
     try:
         return content.decode(encoding)
     except UnicodeDecodeError as error:
-        raise InvalidInput(f"{path} is not UTF-8 text (byte {error.start + 1}); save it as UTF-8") from None
+        raise InvalidInput(f"{source} is not UTF-8 text (byte {error.start + 1}); save it as UTF-8") from None
 
 
 def _others(path: Path) -> str:

@@ -8,7 +8,7 @@ from topologies.errors import InvalidInput
 from topologies.spec.error_messages import path_of
 from topologies.spec.field_paths import FREE_SECTIONS, all_fields, general_path, listed, names_in, near
 from topologies.spec.problems import NO_VALUE, SpecFinding
-from topologies.spec.tls_settings import section_of
+from topologies.spec.spellings import standard_spelling
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
 
 PLACE = "pulumi config"
@@ -39,17 +39,13 @@ def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding
     document.lines.update(dict.fromkeys((path_of(parts), *value.lines), PLACE))
     section = document.data
     for part in parts[:-1]:
-        section[part] = {} if section.get(part) is None else _written_out(part, section[part])
+        if section.get(part) is None:
+            section[part] = {}
         section = section[part]
         if not isinstance(section, dict):
             return  # the section itself is wrong, which is reported with it
     last = parts[-1]
-    section[last] = _merged(_written_out(last, section.get(last)), _written_out(last, value.data))
-
-
-def _written_out(name: str, value: Any) -> Any:
-    """A section for which a spec may name one field alone, with that field: `tls: required`."""
-    return section_of(value) if name == "tls" else value
+    section[last] = _merged(section.get(last), standard_spelling(value.data, parts))
 
 
 def _path(name: str) -> tuple[str, ...]:

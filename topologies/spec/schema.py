@@ -10,7 +10,10 @@ from typing import Any
 
 from topologies.paths import PACKAGE, PROJECT_FOLDER
 from topologies.spec.arguments_text import arguments_text
+from topologies.spec.durations import DURATION_PATTERN, SHORT_PATTERN
 from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.spellings import SHORTHANDS, UNIT_SECONDS
+from topologies.spec.yaml_reader import EXTENSION
 
 SCHEMA_FILE = PROJECT_FOLDER / "configs" / "spec.schema.json"
 ARGUMENTS_FILE = PACKAGE / "spec" / "arguments.py"
@@ -23,9 +26,39 @@ def _without_titles(value: Any) -> Any:
     return [_without_titles(item) for item in value] if isinstance(value, list) else value
 
 
+def _with_durations(field: Any) -> Any:
+    """The schema of a field that holds a time, with `1h30m` allowed wherever a number or a stored duration is."""
+    if isinstance(field, list):
+        return [_with_durations(item) for item in field]
+    if not isinstance(field, dict):
+        return field
+    if field.get("pattern") == SHORT_PATTERN:
+        return field | {"pattern": DURATION_PATTERN}
+    if field.get("type") in ("number", "integer"):  # its limits apply to numbers only
+        kinds = [{"type": field["type"]}, {"type": "string", "pattern": DURATION_PATTERN}]
+        return {key: item for key, item in field.items() if key != "type"} | {"anyOf": kinds}
+    return {key: _with_durations(item) for key, item in field.items()}
+
+
+def _allow_other_spellings(schema: dict[str, Any]) -> None:
+    """Add the durations and shorthands of `spellings.py`, so that editors and type checkers accept them."""
+    for section_name, section in schema["$defs"].items():
+        for name, field in section["properties"].items():
+            if section_name in ("Objectives", "RotationSettings") or name.rpartition("_")[2] in UNIT_SECONDS:
+                section["properties"][name] = _with_durations(field)
+    for name, main_field in SHORTHANDS.items():
+        field = schema["properties"][name]
+        if reference := field.pop("$ref", None):
+            section = schema["$defs"][reference.rpartition("/")[2]]
+            words = {"enum": section["properties"][main_field]["enum"], "type": "string"}
+            field |= {"anyOf": [{"$ref": reference}, words], "description": f"a section, or only its {main_field}"}
+    schema["patternProperties"] = {f"^{EXTENSION}": {"description": "ignored; a place for YAML anchors"}}
+
+
 def json_schema() -> dict[str, Any]:
     """The schema as plain data."""
     schema = _without_titles(Spec.model_json_schema(mode="validation"))
+    _allow_other_spellings(schema)
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", "title": "Spec of a Redis topology", **schema}
 
 

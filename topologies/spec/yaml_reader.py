@@ -1,7 +1,7 @@
 """Reads YAML by the rules of its version 1.2, and remembers in which line each field is.
 
 So `no`, `0700` and `1:30` stay what they look like. A field that is text stays text: `version: 8.0` means "8.0". Only plain
-values, lists and mappings are accepted.
+values, lists and mappings are accepted. As in a Compose file, `<<:` merges mappings, and top-level `x-` fields only hold anchors.
 """
 
 import re
@@ -20,12 +20,23 @@ MOST_VALUES = 20_000
 
 _TAG = "tag:yaml.org,2002:"
 _BOOL = {"true": True, "false": False}
+_MERGE = "<<"
+EXTENSION = "x-"
 
 
 class _Loader(yaml.SafeLoader):
-    """Recognises plain values as YAML 1.2 does."""
+    """Recognises plain values as YAML 1.2 does, and schedules without quotes, which YAML refuses: `@daily`, `*/5 * * * *`."""
 
     yaml_implicit_resolvers = {}  # noqa: RUF012 - PyYAML's own class attribute
+
+    def check_plain(self) -> bool:
+        return self.peek() == "@" or bool(super().check_plain())
+
+    def fetch_alias(self) -> None:
+        if self.peek(1) in " /":
+            self.fetch_plain()
+        else:
+            super().fetch_alias()
 
 
 for _name, _pattern, _first in (
@@ -93,14 +104,25 @@ class _Reader:
     def _mapping(self, node: yaml.MappingNode, path: tuple[str, ...]) -> dict[str, Any]:
         found: dict[str, Any] = {}
         first_lines: dict[str, int] = {}
+        merges: list[yaml.Node] = []
         for key, value in node.value:
             name = key.value if isinstance(key, yaml.ScalarNode) else "?"
+            if name == _MERGE:
+                merges += value.value if isinstance(value, yaml.SequenceNode) else [value]
+                continue
+            if not path and name.startswith(EXTENSION):
+                continue
             inner, line = (*path, name), key.start_mark.line + 1
             if name in found:
                 self._refuse(inner, f"is given twice, in lines {first_lines[name]} and {line}", "keep one")
             self.document.lines.setdefault(path_of(inner), f"line {line}")
             first_lines.setdefault(name, line)
             found[name] = self.read(value, inner)
+        for merge in merges:
+            if isinstance(merge, yaml.MappingNode):
+                found |= {name: value for name, value in (self.read(merge, path) or {}).items() if name not in found}
+            else:
+                self._refuse(path, f"has a {_MERGE} that names no mapping", f"write {_MERGE}: *name for a mapping marked &name")
         return found
 
     def _scalar(self, node: yaml.ScalarNode, path: tuple[str, ...]) -> Any:

@@ -114,7 +114,9 @@ def test_a_wrong_stack_name_is_a_problem_of_the_spec(capfd: pytest.CaptureFixtur
 
 
 def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr(sys, "stdin", io.StringIO("topology: standalone"))
+    monkeypatch.setattr(
+        sys, "stdin", io.TextIOWrapper(io.BytesIO("topology: standalone # für".encode("utf-16")), encoding="ascii")
+    )
     assert ended("-", "--json") == ExitCode.OK
     assert json.loads(capfd.readouterr().out)["stack"] == "preview"
 

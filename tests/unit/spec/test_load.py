@@ -123,9 +123,9 @@ def test_an_override_of_tls_fits_both_ways_to_write_it(written: str, path: str, 
             "shards is 2 but a cluster needs at least 3 primaries to agree that one of them failed; use 3 to 48 (pulumi config)",
         ),
         (
-            "persistence",
-            "aof",
-            "persistence is aof but is a section of several fields; write its fields below it, for example persistence.policy "
+            "memory",
+            "1gb",
+            "memory is 1gb but is a section of several fields; write its fields below it, for example memory.maxmemory "
             "(pulumi config)",
         ),
         (
@@ -157,12 +157,12 @@ def test_an_override_that_is_no_yaml_is_refused() -> None:
         ("topology: cluster\nengine: {nam: redis}", "engine.nam is not a field of engine; did you mean name? (line 2)"),
         ("topology: cluster\nfsync: always", "fsync is not a field of a spec; did you mean persistence.aof.fsync? (line 2)"),
         (
-            "topology: cluster\nengine: redis",
-            "engine is redis but is a section of several fields; write its fields below it, for example engine.name (line 2)",
+            "topology: cluster\nbackup: daily",
+            "backup is daily but is a section of several fields; write its fields below it, for example backup.schedule (line 2)",
         ),
         (
-            "topology: cluster\nengine: {version: 8}",
-            'engine.version is 8 but must be major.minor; write for example version: "8.0" (line 2)',
+            "topology: cluster\nengine: {version: 8.0.2}",
+            'engine.version is 8.0.2 but must be major.minor; write for example version: "8.0" (line 2)',
         ),
         (
             "topology: cluster\nsentinel: {service: a b}",
@@ -342,13 +342,6 @@ def test_no_values_break_the_checks(data: dict[str, object]) -> None:
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
-        ("shards: '3'", "shards is 3 but is in quotes, which makes it text; remove the quotes (line 2)"),
-        (
-            "network: {publish: 'False'}",
-            "network.publish is False but is in quotes, which makes it text; remove the quotes (line 2)",
-        ),
-        ("data: {on_destroy: DELETE}", "data.on_destroy is DELETE, which is not possible here; did you mean delete? (line 2)"),
-        ("backup: {time_zone: europe/berlin}", "which is not a time zone; did you mean Europe/Berlin? (line 2)"),
         ("backup: {time_zone: localtime}", "which is not a time zone; write for example UTC or Europe/Berlin (line 2)"),
         ("parameters: {proto-max-bulk-len: 1.5gb}", "is 1.5gb but must be a size; use for example 64mb (line 2)"),
         ("parameters: {active-defrag-ignore-bytes: 100 mb}", 'is "100 mb" but must be a size; use for example 64mb (line 2)'),

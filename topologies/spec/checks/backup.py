@@ -20,11 +20,9 @@ def known_time_zones() -> frozenset[str]:
 
 def time_zone(spec: Spec) -> Iterator[SpecFinding]:
     """Checked here and not when a spec is read again: the inventory may be read on a machine that knows fewer zones."""
-    name, known = spec.backup.time_zone, known_time_zones()
-    if name not in known:
-        meant = next((zone for zone in known if zone.lower() == name.lower()), None)
-        remedy = f"did you mean {meant}?" if meant else "write for example UTC or Europe/Berlin"
-        yield refuse("backup.time_zone", name, "which is not a time zone", remedy)
+    name = spec.backup.time_zone
+    if name not in known_time_zones():
+        yield refuse("backup.time_zone", name, "which is not a time zone", "write for example UTC or Europe/Berlin")
 
 
 def point_in_time(spec: Spec) -> Iterator[SpecFinding]:

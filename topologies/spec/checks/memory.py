@@ -37,7 +37,7 @@ def memory(spec: Spec) -> Iterator[SpecFinding]:
             "memory.maxmemory",
             "replicas",
         )
-    if spec.replica_count and backlog < SMALL_BACKLOG_BYTES:
+    if spec.replica_count and backlog < SMALL_BACKLOG_BYTES and "backlog" in spec.replication.model_fields_set:
         yield warn(
             "replication.backlog",
             write_bytes(backlog),
