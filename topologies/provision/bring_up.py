@@ -28,7 +28,7 @@ from topologies.spec.fields_and_defaults import HostSpec, Spec
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack import pulumi, stack_config
 from topologies.stack.absent_hosts import absent_hosts, leave_out
-from topologies.stack.lock import RESTORE, alone, require_none
+from topologies.stack.lock import UPDATE, alone
 from topologies.stack.ownership import backend_folder, backend_url
 
 OWN_IMAGES = "redis-topologies/node:"
@@ -45,8 +45,7 @@ def bring_up(stack: str, options: Sequence[str] = ()) -> int:
     """
     if stack_config.create(stack):
         _report(f"created {stack_config.GENERATED}/{stack_config.file_name(stack)}")
-    with alone(stack, pulumi.UPDATE):
-        require_none(stack, RESTORE)  # it stops nodes to exchange their files, and they would be started here
+    with alone(stack, UPDATE):
         spec = stack_config.read_spec(stack, stack_config.settings(stack))
         if not spec.hosts:
             use_no_certificates()

@@ -22,7 +22,7 @@ from topologies.spec.fields_and_defaults import HostSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import absent_hosts, pulumi, stack_config
 from topologies.stack.inventory import Inventory
-from topologies.stack.lock import alone
+from topologies.stack.lock import UPDATE, alone, require_no_rival, require_none
 
 Report = Callable[[str], None]
 
@@ -32,6 +32,7 @@ def drain(stack: str, host: str) -> int:
 
     Raises ToolkitError when that is not possible now, before the spec says so: every later `up` would fail.
     """
+    _require_idle(stack)
     spec = _spec(stack)
     _require_host(spec, host)
     _require_enough_others(stack, spec, host)
@@ -45,6 +46,7 @@ def resume(stack: str, host: str, report: Report = print) -> int:
 
     Raises CheckFailed when it has data from before it was forgotten.
     """
+    _require_idle(stack)
     spec = _spec(stack)
     _require_host(spec, host)
     pulumi.query(["config", "rm", _key(host)], stack)
@@ -61,6 +63,7 @@ def forget(stack: str, host: str, accept_loss: bool = False, report: Report = pr
     Raises CheckFailed when no other host has a copy of their data, unless the user does `accept_loss`.
     LOCAL_HOST is the machine with the backup agent, which this one takes the place of.
     """
+    _require_idle(stack)
     spec = _spec(stack)
     if host == LOCAL_HOST and spec.hosts:
         report(f"if the former machine comes back, remove its backup agent: docker rm --force {agent_container(stack)}")
@@ -76,7 +79,7 @@ def forget(stack: str, host: str, accept_loss: bool = False, report: Report = pr
 
 def _without_host(stack: str, host: str) -> int:
     """Bring the stack up without what Pulumi knows of a host."""
-    with alone(stack, pulumi.UPDATE):
+    with alone(stack, UPDATE):
         pulumi.release_stale_locks(stack)
         state = without(json.loads(pulumi.query(["stack", "export"], stack)), host)
         with tempfile.NamedTemporaryFile("w", suffix=".json") as file:  # the secrets in it are encrypted
@@ -104,6 +107,12 @@ def _not_mentioning(resource: Mapping[str, Any], gone: Collection[str]) -> dict[
             name: [urn for urn in urns or () if urn not in gone] for name, urns in resource["propertyDependencies"].items()
         }
     return changed
+
+
+def _require_idle(stack: str) -> None:
+    """Raises Busy when `bring_up` would, before the configuration or the swarm is changed."""
+    require_none(stack, UPDATE)
+    require_no_rival(stack, UPDATE)
 
 
 def _spec(stack: str) -> Spec:

@@ -43,7 +43,7 @@ from topologies.spec.ports_and_subnets import AGENT_OCTET
 from topologies.stack import rotation_phases
 from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
 from topologies.stack.inventory import Inventory
-from topologies.stack.lock import RESTORE, require_none
+from topologies.stack.lock import UPDATE, require_no_rival
 from topologies.stack.stack_config import PROJECT, owner_of, read_spec
 
 if TYPE_CHECKING:
@@ -124,7 +124,7 @@ def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
 
 def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     """The plan of a stack, and what exists of it; raises ToolkitError when the plan cannot be carried out."""
-    require_none(instance.stack, RESTORE)
+    require_no_rival(instance.stack, UPDATE)
     stack, absent = instance.stack, absent_hosts()
     engines = _engines(stack, spec, absent)
     rotations = rotation_phases.parse(_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)

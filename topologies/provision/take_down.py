@@ -1,6 +1,7 @@
 """Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import product
 from typing import Any, Literal
@@ -35,7 +36,7 @@ from topologies.provision.recovery import (
 from topologies.servers.node_connections import Fleet
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import pulumi, stack_config
-from topologies.stack.lock import RESTORE, alone, require_none
+from topologies.stack.lock import UPDATE, alone
 from topologies.stack.other_project import COMPONENT_TYPE
 
 Data = Literal["keep", "delete"]
@@ -51,8 +52,7 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
 
     Raises Busy while another process changes the stack, UsageError when it cannot keep data that it is to keep.
     """
-    with alone(stack, pulumi.UPDATE):
-        require_none(stack, RESTORE)
+    with alone(stack, UPDATE):
         if pulumi.exists(stack):
             state = recover(stack, keeps_data=data == "keep")
             engines = open_engines(stack, state)
@@ -108,6 +108,13 @@ def created_in_state(exported: Mapping[str, Any]) -> Created:
 def take_down_other_program(data: Data, options: Sequence[str] = ()) -> int:
     """The same for everything that the Pulumi program of another project has made."""
     created = created_in_state(pulumi.state_of_program())
+    with ExitStack() as locks:
+        for stack in created.owners:
+            locks.enter_context(alone(stack, UPDATE))
+        return _destroy_program(created, data, options)
+
+
+def _destroy_program(created: Created, data: Data, options: Sequence[str]) -> int:
     engines = [docker_client(address) for address in created.engines]
     for stack in created.owners:
         require_complete_source(stack)
