@@ -1,4 +1,4 @@
-"""What a spec promises, by policy and topology: the sentences of the guide."""
+"""What a spec promises, by policy and topology."""
 
 from typing import Any
 
@@ -44,8 +44,13 @@ def test_a_killed_server_that_lets_nothing_wait_loses_nothing(fsync: str) -> Non
     ],
 )
 def test_what_a_power_cut_costs(policy: str, fsync: str, sentence: str) -> None:
-    made = promised("cluster", persistence={"policy": policy, "aof": {"fsync": fsync}})
+    made = promised("standalone", persistence={"policy": policy, "aof": {"fsync": fsync}})
     assert made.machine_loses_power == sentence
+
+
+def test_syncing_every_write_does_not_save_what_a_failover_loses() -> None:
+    made = promised("cluster", persistence={"aof": {"fsync": "always"}})
+    assert made.machine_loses_power.startswith("lost is what the primary had not yet sent")
 
 
 @pytest.mark.parametrize(
@@ -56,7 +61,8 @@ def test_what_a_power_cut_costs(policy: str, fsync: str, sentence: str) -> None:
         ("replication", {"replication": {"min_replicas_to_write": 1}}, "it refuses writes after 7 s, nothing is lost"),
         ("sentinel", {}, "it refuses writes after 7 s, what it acknowledged until then can be lost"),
         ("sentinel", {"replicas": 1}, "it continues, and every write that it acknowledges until it is connected again is lost"),
-        ("cluster", {}, "it refuses writes after 5 s, what it acknowledged until then can be lost"),
+        ("cluster", {}, "it refuses writes after 8 s, what it acknowledged until then can be lost"),
+        ("cluster", {"replicas": 0}, "it refuses writes after 8 s, nothing is lost"),
         (
             "cluster",
             {"replicas": 2, "replication": {"min_replicas_to_write": 1, "max_lag_seconds": 2}},
@@ -81,3 +87,8 @@ def test_what_a_primary_that_is_cut_off_costs(topology: str, fields: dict[str, A
 )
 def test_for_how_long_writes_stop(topology: str, fields: dict[str, Any], sentence: str) -> None:
     assert promised(topology, **fields).writes_stop == sentence
+
+
+@pytest.mark.parametrize("fields", [{"replication": {"min_replicas_to_write": 1}}, {"objectives": {"writes": "wait-all"}}])
+def test_no_time_is_promised_where_the_successor_needs_the_dead_primary(fields: dict[str, Any]) -> None:
+    assert promised("cluster", replicas=1, **fields).writes_stop.startswith("writes to one shard stop until a killed primary")
