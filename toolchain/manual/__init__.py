@@ -1,0 +1,1 @@
+"""Generates the pages of the manual that follow from the code."""
