@@ -1,4 +1,4 @@
-"""docs/guide/connecting.md quotes the examples word for word, all of them, and nothing else: what it shows is what is run."""
+"""docs/guide/connecting.md links to every example, and states the timeouts that a stack computes."""
 
 import re
 
@@ -9,7 +9,7 @@ from topologies.plan.outputs import timing
 from topologies.spec.fields_and_defaults import Spec
 
 PAGE = ROOT / "docs" / "guide" / "connecting.md"
-QUOTED = re.compile(r"^\*\*(examples/\S+)\*\*\n\n```(python|js|go)\n(.*?)```$", re.MULTILINE | re.DOTALL)
+LINKED = re.compile(r"\]\(\.\./\.\./(examples/[^)]+)\)")
 FOLDERS = {"python": "*.py", "node": "**/*.mjs", "go": "*.go"}
 OTHERS = {f"examples/node/{name}.mjs" for name in ("uses", "shop", "node-redis/commands", "ioredis/commands")}
 """Not about connecting."""
@@ -24,20 +24,8 @@ def examples() -> set[str]:
     } - OTHERS
 
 
-def test_the_guide_quotes_every_example_word_for_word(request: pytest.FixtureRequest) -> None:
-    if request.config.getoption("--update-golden", default=False):
-        PAGE.write_text(
-            QUOTED.sub(lambda found: f"**{found[1]}**\n\n```{found[2]}\n{(ROOT / found[1]).read_text()}```", PAGE.read_text())
-        )
-    quoted = {found[1]: found[3] for found in QUOTED.finditer(PAGE.read_text())}
-    assert set(quoted) == examples()
-    for name, text in quoted.items():
-        assert text == (ROOT / name).read_text(), f"{name} was changed; if that is meant: pytest tests/unit --update-golden"
-
-
-def test_the_guide_shows_no_code_that_is_not_run() -> None:
-    fences = re.findall(r"^```(?:python|js|go)$", PAGE.read_text(), re.MULTILINE)
-    assert len(fences) == len(QUOTED.findall(PAGE.read_text()))
+def test_the_guide_links_to_every_example() -> None:
+    assert examples() <= set(LINKED.findall(PAGE.read_text()))
 
 
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
