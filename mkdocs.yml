@@ -22,4 +22,68 @@ exclude_docs: |
   requirements.*
   site_hooks.py
 validation:
+  nav: {omitted_files: warn, not_found: warn}
   links: {not_found: warn, anchors: warn, unrecognized_links: warn}
+nav:
+  - Start: index.md
+  - Design a stack:
+      - Choose a topology: guide/choosing.md
+      - Guarantees: guarantees.md
+      - Limits: limits.md
+      - TLS: guide/tls.md
+      - Several hosts: guide/hosts.md
+      - Your own Pulumi program: guide/integrate.md
+  - Use it:
+      - Connect an application: guide/connecting.md
+      - Move in from a running Redis: guide/migrate.md
+      - Caching: guide/caching.md
+      - Recipes and workloads: guide/applications.md
+  - Operate it:
+      - When something is wrong: guide/trouble.md
+      - Monitoring: guide/monitoring.md
+      - Change the topology: guide/change.md
+      - Change parameters: guide/parameters.md
+      - Upgrade: guide/upgrade.md
+      - Rotate secrets: guide/rotation.md
+      - Move slots: guide/reshard.md
+      - Repair: guide/repair.md
+      - Tuning: guide/tuning.md
+  - Keep the data:
+      - Backups: guide/backup.md
+      - Point-in-time recovery: guide/point-in-time.md
+      - Compare data: guide/digest.md
+  - Prove it:
+      - Drills: guide/drills.md
+      - Verify: guide/verify.md
+      - Drift: guide/drift.md
+  - Reference:
+      - Spec: guide/spec.md
+      - Commands: commands.md
+      - Glossary: glossary.md
+      - Performance: performance.md
+      - Workloads by topology: guide/choosing-results.md
+      - Security: security.md
+      - Compatibility: compatibility.md
+      - Changelog: changelog.md
+  - Work on it:
+      - Architecture: architecture.md
+      - Soak test: soak.md
+      - Redis behaviour: redis-behaviour.md
+      - Design decisions:
+          - decisions/README.md
+          - decisions/provisioning.md
+          - decisions/configuration-files.md
+          - decisions/who-may-be-primary.md
+          - decisions/switchover.md
+          - decisions/rolling-replacement.md
+          - decisions/scaling.md
+          - decisions/encryption.md
+          - decisions/parameters-and-drift.md
+          - decisions/moving-slots.md
+          - decisions/repair.md
+          - decisions/backups.md
+          - decisions/restore.md
+          - decisions/point-in-time.md
+          - decisions/digest.md
+          - decisions/drills.md
+          - decisions/workloads.md

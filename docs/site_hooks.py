@@ -1,48 +1,57 @@
-"""Hooks of the documentation site: the README is its first page, and files outside docs/ are named instead of linked."""
+"""Hooks of the documentation site: it includes the pages in the repository's root, and the help of every command."""
 
+import os
 import re
+import subprocess
+import sys
+from collections.abc import Callable
 from pathlib import Path
 
 from mkdocs.config.defaults import MkDocsConfig
-from mkdocs.structure import StructureItem
 from mkdocs.structure.files import File, Files
-from mkdocs.structure.nav import Navigation
 from mkdocs.structure.pages import Page
 
 DOCS = Path(__file__).resolve().parent
 PROJECT = DOCS.parent
-FIRST_PAGE = "---\ntitle: Start\n---\n"
+ROOT_PAGES = {
+    PROJECT / "README.md": "index.md",
+    PROJECT / "CHANGELOG.md": "changelog.md",
+    PROJECT / "SECURITY.md": "security.md",
+}
+"""Pages outside docs/, with their names on the site."""
+COMMANDS_PAGE = "commands.md"
 LINK = re.compile(r"(!?)\[([^\]]*)\]\((?!https?:|#|mailto:)([^)#\s]+)(#[^)\s]*)?\)")
 
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
-    """Add the README as the first page, with its links as seen from docs/."""
-
-    def moved(link: re.Match[str]) -> str:
-        target = link[3].removeprefix("docs/") if link[3].startswith("docs/") else f"../{link[3]}"
-        return f"{link[1]}[{link[2]}]({target}{link[4] or ''})"
-
-    files.append(File.generated(config, "index.md", content=FIRST_PAGE + LINK.sub(moved, (PROJECT / "README.md").read_text())))
+    for source, name in ROOT_PAGES.items():
+        files.append(File.generated(config, name, content=source.read_text()))
     return files
 
 
-def on_nav(nav: Navigation, config: MkDocsConfig, files: Files) -> Navigation:  # noqa: ARG001 - set by MkDocs
-    """Start with the guides; the design decisions come last."""
-
-    def place(item: StructureItem) -> int:
-        if item.is_section:
-            return 1 if item.title == "Guide" else 3
-        return 0 if getattr(item, "is_homepage", False) else 2
-
-    nav.items.sort(key=place)
-    return nav
-
-
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:  # noqa: ARG001 - set by MkDocs
-    """The site holds docs/ alone, so a link to any other file becomes the file's name."""
+    name = page.file.src_uri
+    on_site = (DOCS / name).parent
+    in_repository = PROJECT if name in ROOT_PAGES.values() else on_site
+    markdown = LINK.sub(_link_for_site(in_repository, on_site), markdown)
+    return f"{markdown}\n{_command_reference()}" if name == COMMANDS_PAGE else markdown
 
-    def named(link: re.Match[str]) -> str:
-        target = (DOCS / page.file.src_uri).parent.joinpath(link[3]).resolve()
-        return link[0] if target.is_relative_to(DOCS) else f"{link[2]} (`{target.relative_to(PROJECT)}`)"
 
-    return LINK.sub(named, markdown)
+def _link_for_site(in_repository: Path, on_site: Path) -> Callable[[re.Match[str]], str]:
+    """Rewrite the links of a page in these folders. A link to a file that the site does not have becomes the file's name."""
+
+    def rewrite(link: re.Match[str]) -> str:
+        target = (in_repository / link[3]).resolve()
+        if target in ROOT_PAGES:
+            target = DOCS / ROOT_PAGES[target]
+        if target.is_relative_to(DOCS):
+            return f"{link[1]}[{link[2]}]({os.path.relpath(target, on_site)}{link[4] or ''})"
+        path = str(target.relative_to(PROJECT))
+        return f"`{path}`" if path.endswith(link[2].strip("`")) else f"{link[2]} (`{path}`)"
+
+    return rewrite
+
+
+def _command_reference() -> str:
+    command = [sys.executable, "-m", "toolchain.manual.commands"]
+    return subprocess.run(command, cwd=PROJECT, stdout=subprocess.PIPE, text=True, check=True).stdout
