@@ -12,6 +12,7 @@ from topologies.health.observation import Observation, observe
 from topologies.hosts import owned_objects
 from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.lock import DRILL, alone
 from topologies.temporary_stack import remove_abandoned
 
 POLL_SECONDS = 0.5
@@ -27,10 +28,17 @@ def replaced_by_hand(node: NodeEntry, observation: Observation, inventory: Inven
 def heal_stack(access: Access) -> list[str]:
     """Remove what drills created, create missing nodes again, resume and start every node, clean every node's network.
 
-    Returns what was done, in sentences. Raises Busy while a drill runs, FaultFailed if something cannot be undone.
+    Returns what was done, in sentences. Raises Busy while a drill runs or what it excludes, such as a restore that has stopped
+    nodes on purpose; FaultFailed if something cannot be undone.
     """
-    containers, inventory, observation = StackContainers(access.inventory), access.inventory, observe(access)
+    containers = StackContainers(access.inventory)
     lock.require_no_living_drill(containers)
+    with alone(access.inventory.stack, DRILL):
+        return _heal(containers, observe(access))
+
+
+def _heal(containers: StackContainers, observation: Observation) -> list[str]:
+    inventory = containers.inventory
     removed = [
         found
         for engine in containers.engines
