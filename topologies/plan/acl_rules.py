@@ -5,6 +5,7 @@ Everybody has a generated password; nobody can log in as `default`. The `users` 
 
 from collections.abc import Mapping
 
+from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.user_names import APPLICATION_USER
 
@@ -24,6 +25,8 @@ CLIENT LIST: BullMQ and RQ count their workers with it. For a user who may delet
 REPLICATION = "+psync +replconf +ping"
 SLOT_MIGRATION = "~* +@write +select +multi +exec +cluster|syncslots"
 """Valkey 9.0 and later moves slots itself: a shard logs in to another one as `replication`, and needs these rights there."""
+NOT_TO_SENTINELS = f"-publish (+publish {channels_except(SENTINEL_CHANNEL)})"
+"""A selector that keeps PUBLISH off the sentinels' channel. The user's own `&*` stays, because PSUBSCRIBE needs it."""
 
 DATA_NODES: Mapping[str, str] = {
     # Everything on keys, nothing that administers the server.
@@ -52,6 +55,8 @@ def data_node_rules(spec: Spec) -> dict[str, str]:
     """Rules by user on data nodes."""
     moves_slots = spec.topology == "cluster" and spec.engine.name == "valkey" and int(spec.engine.version.split(".")[0]) >= 9
     own = {"replication": f"{REPLICATION} {SLOT_MIGRATION}"} if moves_slots else {}
+    if spec.topology == "sentinel":
+        own[APPLICATION_USER] = f"{DATA_NODES[APPLICATION_USER]} {NOT_TO_SENTINELS}"
     return {**DATA_NODES, **own, **spec.users}
 
 

@@ -56,15 +56,24 @@ def only_rotated(live: User, declared: User, retired: Iterable[str], categories:
     return live.passwords <= declared.passwords | set(retired) and not any(_differences(declared, same, categories))
 
 
-def only_lacks_commands(live: User, declared: User, categories: Categories) -> bool:
-    """Whether a live user is as declared except for commands that it may not run yet."""
+def may_stay_connected(live: User, declared: User, categories: Categories) -> bool:
+    """Whether a live user is as declared except for commands that it may not run yet, and for where it may publish.
+
+    Neither leaves anything on a connection that the declared rules forbid, as MONITOR or a login with another password would.
+    """
     as_declared = replace(live, rules=declared.rules)
-    pairs = zip_longest(live.rights, declared.rights, fillvalue=Rights())
+    pairs = zip_longest(_lasting_rights(live, categories), _lasting_rights(declared, categories), fillvalue=Rights())
     return as_declared == declared and all(
         (mine.keys, mine.channels, mine.others) == (wanted.keys, wanted.channels, wanted.others)
-        and allowed_commands(mine.commands, categories) <= allowed_commands(wanted.commands, categories)
+        and allowed_commands(mine.commands, categories) <= allowed_commands(wanted.commands, categories) | {"publish"}
         for mine, wanted in pairs
     )
+
+
+def _lasting_rights(user: User, categories: Categories) -> tuple[Rights, ...]:
+    """The rights of a user without selectors that only allow PUBLISH."""
+    root, *selectors = user.rights
+    return root, *(one for one in selectors if allowed_commands(one.commands, categories) - {"publish"})
 
 
 def _differences(declared: User, live: User, categories: Categories) -> Iterator[str]:

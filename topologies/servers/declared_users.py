@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from topologies.errors import CheckFailed
-from topologies.servers.acl_users import User, declared_user, live_user, only_lacks_commands, only_rotated, user_problems
+from topologies.servers.acl_users import User, declared_user, live_user, may_stay_connected, only_rotated, user_problems
 from topologies.servers.closed_for_restore import closed_for, users_while_closed
 from topologies.servers.node_connections import Command, Link, Refused, title_of
 from topologies.servers.replies import Reply, items, text
@@ -50,7 +50,7 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
     """By user what differs from the `wanted` ones, and the commands that change it. Nothing is changed yet.
 
     User by user, because ACL LOAD would let applications into a server that is closed for a restore. Connections of changed users
-    are closed, unless a user only gets more commands, which it can use at once, or a rotation changes its passwords. Connections
+    are closed, unless they `may_stay_connected`, or a rotation changes the passwords. Connections
     whose login was refused count as those of `default` and are closed too: a sentinel keeps such a one and pings in vain. So do
     connections that are about to log in, which must not suffer from a rotation.
     """
@@ -74,7 +74,7 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
         for name in others
     ]
     changed = [name for name in others if name in wanted and name in live]
-    closed = [name for name in changed if not only_lacks_commands(live[name], wanted[name], categories)]
+    closed = [name for name in changed if not may_stay_connected(live[name], wanted[name], categories)]
     commands += [["CLIENT", "KILL", "USER", name] for name in (*closed, DEFAULT_USER) if others]
     return problems, commands
 

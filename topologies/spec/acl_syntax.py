@@ -4,10 +4,15 @@ import re
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 
 Categories = Mapping[str, AbstractSet[str]]
 """Commands (`get`, `client|kill`) by category, as ACL CAT lists them."""
 
+SENTINEL_CHANNEL = "__sentinel__:hello"
+"""Sentinels tell each other on this channel of the data nodes who is primary, and believe every message on it."""
+
+_PUBLISH: Categories = {"pubsub": {"publish"}, "fast": {"publish"}}
 _WORD = re.compile(r"\(([^()]*)\)|(\S+)")
 _LONG_FORMS = {
     "allkeys": "~*", "allchannels": "&*", "allcommands": "+@all", "nocommands": "-@all",
@@ -82,3 +87,20 @@ def allowed_commands(rules: tuple[str, ...], categories: Categories) -> frozense
         allowed = allowed | meant if rule[0] == "+" else allowed - meant
     # `client` is no command of its own beside `client|kill`.
     return frozenset(command for command in allowed if by_name[command] == {command})
+
+
+def may_publish(rights: Rights, channel: str) -> bool:
+    """Whether one set of rules allows PUBLISH on a channel whose name has no `!` and no space."""
+    # fnmatch negates a set with `!`, Redis with `^`.
+    patterns = (pattern[1:].replace("[!", "[ ").replace("[^", "[!") for pattern in rights.channels)
+    return bool(allowed_commands(rights.commands, _PUBLISH)) and any(fnmatchcase(channel, pattern) for pattern in patterns)
+
+
+def channels_except(channel: str) -> str:
+    """Rules that allow every channel but one, whose name has no glob characters. ACL rules cannot deny a channel.
+
+    Any other name differs from it at some position, ends before it, or goes on after it.
+    """
+    differing = (f"{channel[:index]}[^{character}]*" for index, character in enumerate(channel))
+    shorter = (channel[:index] for index in range(len(channel)))
+    return " ".join(f"&{pattern}" for pattern in (*differing, *shorter, f"{channel}?*"))

@@ -4,9 +4,11 @@ import pytest
 
 from topologies.servers.node_connections import endpoint
 from topologies.servers.replies import SentinelEntry, items, pairs, sentinel_entry
+from topologies.spec.acl_syntax import SENTINEL_CHANNEL
+from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Inventory, SentinelSettings
 from topologies.verify.subject import Subject
-from topologies.verify.test_access import SENTINEL_MAY, SENTINEL_MUST_NOT, assert_refused_without_password
+from topologies.verify.test_access import SENTINEL_MAY, SENTINEL_MUST_NOT, assert_refused_without_password, declared_users
 
 
 @pytest.fixture
@@ -81,6 +83,21 @@ def test_every_sentinel_has_an_identity_of_its_own(subjects: dict[str, Subject],
 
 def test_no_replica_is_barred_from_promotion(data_node: Subject) -> None:
     assert data_node.config("replica-priority") == "100"
+
+
+def test_no_application_user_may_publish_on_the_channel_of_the_sentinels(data_node: Subject, inventory: Inventory) -> None:
+    users = [user for user in declared_users(data_node) if user not in ("admin", "sentinel")]
+    allowed = [user for user in users if data_node.may(user, f"PUBLISH {SENTINEL_CHANNEL} 1")]
+    assert not allowed, (
+        f"{data_node.name} lets {', '.join(allowed)} publish on {SENTINEL_CHANNEL}, which sentinels trust; leave that channel "
+        f"out of the rules under `users`, and run `make up STACK={inventory.stack}`"
+    )
+
+
+def test_a_script_of_an_application_cannot_publish_there_either(data_node: Subject) -> None:
+    script = "return redis.call('PUBLISH', ARGV[1], '')"  # sentinels ignore an empty message
+    refusal = data_node.refusal("EVAL", script, 0, SENTINEL_CHANNEL, user=APPLICATION_USER)
+    assert "channel" in refusal, refusal
 
 
 def test_the_published_port_is_the_one_of_the_inventory(sentinel: Subject) -> None:

@@ -477,6 +477,13 @@ DOUBTED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         'users.cache is "~cache:* +@write" but FLUSHDB deletes all keys, whatever the key patterns say; add -flushdb -flushall',
     ),
     (
+        "sentinel",
+        {"users": {"chat": "&chat:* +@pubsub"}},
+        {"users": {"chat": "&* +@pubsub"}},
+        'users.chat is "&* +@pubsub", so this user may publish on __sentinel__:hello, and make the sentinels follow any server; '
+        "name its channels, for example &events:*, or add -publish",
+    ),
+    (
         "standalone",
         {"users": {"idle": "~* +ping"}},
         {"users": {"idle": "~*"}},

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 
-from topologies.spec.acl_syntax import Rights, allowed_commands, read_rules
+from topologies.spec.acl_syntax import SENTINEL_CHANNEL, Rights, allowed_commands, may_publish, read_rules
 from topologies.spec.field_paths import near
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
@@ -46,6 +46,9 @@ def _rules(spec: Spec, path: str, rules: str) -> Iterator[SpecFinding]:
         yield refuse(path, rules, reason, remedy, "engine.name", "engine.version")
     if known and not wrong:
         yield from _doubts(spec, path, rights, known)
+    if spec.topology == "sentinel" and not wrong and any(may_publish(one, SENTINEL_CHANNEL) for one in rights):
+        reason = f"so this user may publish on {SENTINEL_CHANNEL}, and make the sentinels follow any server"
+        yield warn(path, rules, reason, "name its channels, for example &events:*, or add -publish", "topology")
 
 
 def _unknown_words(rights: Rights, known: Mapping[str, frozenset[str]], engine: str) -> Iterator[tuple[str, str]]:
