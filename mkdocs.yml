@@ -40,6 +40,7 @@ nav:
       - Recipes and workloads: guide/applications.md
   - Operate it:
       - When something is wrong: guide/trouble.md
+      - Which commands run together: guide/locks.md
       - Monitoring: guide/monitoring.md
       - Change the topology: guide/change.md
       - Change parameters: guide/parameters.md
