@@ -115,6 +115,12 @@ def export(stack: str) -> dict[str, Any]:
     return state
 
 
+def import_state(stack: str, state: Mapping[str, Any]) -> None:
+    """Replace the state of a stack with an edited `export`. Its secrets touch no disk, and Pulumi encrypts them again."""
+    run(["stack", "import", "--stack", _pulumi_stack(stack)], stack, text=json.dumps(state))
+    other_stacks.cache_clear()
+
+
 def exists(stack: str) -> bool:
     """Whether the backend has this stack."""
     listed = json.loads(run(["stack", "ls", "--json", "--project", PROJECT], stack))
@@ -209,10 +215,12 @@ def run(
     environment: Mapping[str, str] | None = None,
     seconds: float = QUERY_SECONDS,
     inherited: Sequence[int] = (),
+    text: str | None = None,
 ) -> str:
     """The output of a Pulumi command about `stack`; raises what `error_of` makes of a failure.
 
     Pulumi is interrupted, never killed, on Ctrl-C and after `seconds`. `inherited` are open files that it keeps, such as a lock.
+    `text` is its standard input.
     """
     with _output_files(arguments[0]) as files:
         try:
@@ -220,7 +228,7 @@ def run(
                 ["pulumi", *arguments, "--non-interactive", "--color", "never"],
                 cwd=other_project.project_folder(environment),
                 env={**FEWER_COLLECTIONS, **(os.environ if environment is None else environment)},
-                stdin=subprocess.DEVNULL,
+                stdin=subprocess.DEVNULL if text is None else subprocess.PIPE,
                 stdout=files[0] if files else subprocess.PIPE,
                 stderr=files[1] if files else subprocess.PIPE,
                 text=True,
@@ -230,7 +238,7 @@ def run(
         except FileNotFoundError:
             raise Unreachable(NO_PULUMI) from None
         try:
-            output, errors = process.communicate(timeout=seconds)
+            output, errors = process.communicate(text, timeout=seconds)
         except (subprocess.TimeoutExpired, KeyboardInterrupt) as error:
             process.send_signal(signal.SIGINT)
             process.communicate()
