@@ -117,7 +117,8 @@ def test_a_killed_rotation_locks_nobody_out_and_the_next_call_continues(stack: S
     with subprocess.Popen(command, cwd=ROOT, env=stack.env, stderr=subprocess.PIPE, text=True, start_new_session=True) as begun:
         assert begun.stderr
         next(line for line in begun.stderr if "is used by" in line)
-        wait_until("the new password", lambda: "" if stack.access().credentials != former.credentials else "the old one", 60)
+        assert stack.access().credentials != former.credentials, "a client that fetches it now gets the old password"
+        assert "old passwords are valid until" in next(begun.stderr)
         begun.send_signal(signal.SIGKILL)
     wait_until("the Pulumi that it had started", lambda: updating(stack), 60)
     assert logins(stack.access(), former) == [(True, True)] * 2

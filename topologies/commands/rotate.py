@@ -47,7 +47,10 @@ def main(
     observation = observe(access)
     wanted: Sequence[What] = [what] if what else [*what_is_due(access.inventory, settings, observation)]
     if not wanted and not is_unfinished(read(stack), access.inventory):
-        make_console().print("nothing is due")
+        if as_json:
+            print_json({"stack": stack})
+        else:
+            make_console().print("nothing is due")
         return ExitCode.OK
     if silent := [node.name for node in observation.nodes if not node.reachable]:
         raise Unreachable(

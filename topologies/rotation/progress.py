@@ -22,15 +22,20 @@ def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Itera
     """Until when applications have to take the new `connection`, and whether somebody has to continue the rotation."""
     if not is_unfinished(rotations, inventory):
         return
+    yield from deadlines(rotations, now)
+    if not rotations.waiting or (rotations.ends and rotations.ends <= now):
+        command = f"scripts/rotate.py --stack {inventory.stack} --if-due"
+        yield f"a rotation is not finished; unless one is running, continue it: `{command}`"
+
+
+def deadlines(rotations: Rotations, now: datetime) -> Iterator[str]:
+    """The ends of the grace periods that are running."""
     ends = {user: one.ends for user, one in rotations.passwords.items() if one.ends and one.ends > now}
     for moment in sorted(set(ends.values())):
         users = ", ".join(user for user, own in ends.items() if own == moment)
         yield f"old passwords are valid until {_time(moment)}: {users}"
     if (ca := rotations.ca) and ca.ends and ca.ends > now:
         yield f"a new certificate authority signs from {_time(ca.ends)} on; applications need the new `connection` by then"
-    if not rotations.waiting or (rotations.ends and rotations.ends <= now):
-        command = f"scripts/rotate.py --stack {inventory.stack} --if-due"
-        yield f"a rotation is not finished; unless one is running, continue it: `{command}`"
 
 
 def authority_warning(inventory: Inventory, now: datetime) -> str | None:

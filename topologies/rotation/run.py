@@ -10,19 +10,18 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from topologies.errors import UsageError
+from topologies.errors import CheckFailed, UsageError
 from topologies.hosts.update_stack import update_stack
+from topologies.rotation.progress import deadlines
 from topologies.servers.tls_handshake import PEM_END
 from topologies.spec.fields_and_defaults import Spec
 from topologies.stack import pulumi
 from topologies.stack.ca_folder import CA_KEY, ca_folder
 from topologies.stack.inventory import Inventory, Login
-from topologies.stack.lock import alone
+from topologies.stack.lock import ROTATION, UPDATE, alone, require_no_rival, require_none
 from topologies.stack.rotation_phases import Rotation, Rotations, config_key, parse
 from topologies.stack.stack_config import PROJECT
 
-TASK = "rotation"
-"""Name of the lock that one rotation of a stack holds."""
 POLL_SECONDS = 1.0
 
 Report = Callable[[str], None]
@@ -59,6 +58,8 @@ def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
         begun = dict(rotations.passwords)
         for user in users or known:
             before, login = begun.get(user), inventory.logins.get(user, Login())
+            if before and before.generation < login.generation:  # another clone has rotated since
+                before = None
             if before is None and login.also_valid:  # the configuration was lost
                 begun[user] = Rotation(generation=login.generation, grace_seconds=grace_seconds)
             elif before is None or (before.phase == "done" and not login.also_valid):
@@ -117,10 +118,12 @@ def all_of(begins: Iterable[Begin]) -> Begin:
 def rotate(stack: str, begin: Begin, report: Report, wait: bool = True) -> Rotations:
     """Begin rotations and carry them out; returns them, unfinished only if not to `wait` for the end of a grace period.
 
-    A rotation that was interrupted is continued. Raises Busy while another one runs, and whatever `pulumi up` raises; the same
-    call then continues.
+    Each step is reported when it has taken effect. A rotation that was interrupted is continued. Raises Busy while another one
+    runs or an update cannot, and whatever `pulumi up` raises; the same call then continues.
     """
-    with alone(stack, TASK):
+    with alone(stack, ROTATION):
+        require_none(stack, UPDATE)  # before the configuration changes: the next `up` would begin the rotation unannounced
+        require_no_rival(stack, UPDATE)
         rotations = read(stack)
         begun = begin(rotations, pulumi.load_access(stack).inventory)
         if begun != rotations:
@@ -130,18 +133,21 @@ def rotate(stack: str, begin: Begin, report: Report, wait: bool = True) -> Rotat
 
 def _continue(stack: str, before: Rotations, rotations: Rotations, report: Report, wait: bool) -> Rotations:
     """Carry out the phase in the configuration, then each following one as soon as it is due."""
-    is_carried_out = rotations.waiting
+    told: set[str] = set()
+    is_carried_out = rotations.waiting and _is_same_phase(before, rotations)
     while True:
         if not is_carried_out:
+            _carry_out(stack, rotations)
             report(_describe(before, rotations))
-            update_stack(pulumi.load_access(stack).inventory)
-        following = rotations.advanced(datetime.now(UTC))
+        now = datetime.now(UTC)
+        for deadline in deadlines(rotations, now):
+            if deadline not in told:
+                told.add(deadline)
+                report(deadline)
+        following = rotations.advanced(now)
         if following != rotations:
             _write(stack, following)
-            is_carried_out = (following.for_passwords, following.for_certificates) == (
-                rotations.for_passwords,
-                rotations.for_certificates,
-            )
+            is_carried_out = _is_same_phase(rotations, following)
             before, rotations = rotations, following
         elif rotations.unfinished and wait:
             is_carried_out = True
@@ -150,8 +156,30 @@ def _continue(stack: str, before: Rotations, rotations: Rotations, report: Repor
             return rotations
 
 
+def _is_same_phase(one: Rotations, other: Rotations) -> bool:
+    """Whether an update does the same for both."""
+    return (one.for_passwords, one.for_certificates) == (other.for_passwords, other.for_certificates)
+
+
+def _carry_out(stack: str, rotations: Rotations) -> None:
+    """Update the stack; raises CheckFailed when its outputs do not show the phase afterwards."""
+    update_stack(pulumi.load_access(stack).inventory)
+    logins = pulumi.load_access(stack).inventory.logins
+    if behind := [user for user, one in rotations.passwords.items() if user in logins and _is_behind(logins[user], one)]:
+        raise CheckFailed(
+            f"`pulumi up` of stack {stack} succeeded, but did not change the passwords of {', '.join(behind)} as the rotation "
+            f"asks. Check that it runs this stack's program, then continue with `scripts/rotate.py --stack {stack} --if-due`"
+        )
+
+
+def _is_behind(login: Login, rotation: Rotation) -> bool:
+    if login.generation != rotation.generation:
+        return login.generation < rotation.generation
+    return rotation.phase == "done" and bool(login.also_valid)
+
+
 def _describe(before: Rotations, after: Rotations) -> str:
-    """What the next update does."""
+    """What an update has done."""
     users: dict[str, list[str]] = {}
     for user, one in after.passwords.items():
         if one.phase != "done" or before.passwords.get(user) != one:
@@ -159,17 +187,17 @@ def _describe(before: Rotations, after: Rotations) -> str:
     texts = {
         "accept": "servers accept a new password of",
         "use": "the new password is used by",
-        "done": "only the new password stays valid of",
+        "done": "revoked the old password of",
     }
     lines = [f"{texts[phase]} {', '.join(names)}" for phase, names in users.items()]
     if after.certificates != before.certificates:
-        lines.append("all nodes get new certificates")
+        lines.append("all nodes have new certificates")
     if after.ca and (after.ca.phase != "done" or after.ca != before.ca):
         lines.append(
             {
                 "accept": "nodes trust a new certificate authority, too",
-                "use": "the new authority issues the certificates of all nodes",
-                "done": "only the new authority stays trusted",
+                "use": "the new authority has issued the certificates of all nodes",
+                "done": "only the new authority is trusted",
             }[after.ca.phase]
         )
     return "; ".join(lines) or "an interrupted rotation is finished"

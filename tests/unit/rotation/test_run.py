@@ -7,10 +7,11 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.errors import UsageError
+from topologies.errors import Busy, CheckFailed, UsageError
 from topologies.rotation import run
 from topologies.stack.certificate_authority import new_authority
 from topologies.stack.inventory import Access, Credentials, Inventory
+from topologies.stack.lock import RESTORE, UPDATE, alone
 from topologies.stack.password_generations import credentials, is_current
 from topologies.stack.rotation_phases import Rotation, Rotations, parse
 
@@ -85,6 +86,64 @@ def test_both_passwords_are_valid_until_the_new_one_is_in_use(fake: FakePulumi) 
     assert fake.phases == [(2, old), (2, new), (1, new)]
     assert not done.unfinished
     assert fake.state["valid"]["admin"] == {"1": fake.state["passwords"]["admin"]}
+
+
+def test_each_step_is_reported_when_the_outputs_show_it(fake: FakePulumi) -> None:
+    old, told = fake.outputs["passwords"]["app"], []
+
+    def report(line: str) -> None:
+        told.append((line, fake.outputs["passwords"]["app"] == old, len(fake.outputs["valid"]["app"])))
+
+    run.rotate("shop", run.new_passwords(["app"], 0), report)
+    assert told == [
+        ("servers accept a new password of app", True, 2),
+        ("the new password is used by app", False, 2),
+        ("revoked the old password of app", False, 1),
+    ]
+
+
+def test_it_says_until_when_the_old_password_works_also_when_it_continues(fake: FakePulumi) -> None:
+    first, again = [], []
+    begun = run.rotate("shop", run.new_passwords(["app"], 86400), first.append, wait=False)
+    run.rotate("shop", run.all_of(()), again.append, wait=False)
+    deadline = f"old passwords are valid until {begun.ends:%Y-%m-%d %H:%M:%S} UTC: app"
+    assert first[1:] == ["the new password is used by app", deadline]
+    assert again == [deadline]
+    assert len(fake.phases) == 2
+
+
+def test_a_step_that_fails_is_not_reported(fake: FakePulumi, monkeypatch: pytest.MonkeyPatch) -> None:
+    told = []
+    monkeypatch.setattr(run, "update_stack", lambda _inventory: "17 unchanged")
+    with pytest.raises(CheckFailed, match="did not change the passwords of app"):
+        run.rotate("shop", run.new_passwords(["app"], 0), told.append)
+    assert told == []
+    assert parse(fake.config[KEY], "shop").passwords["app"].phase == "accept"
+
+
+def test_certificates_that_are_ordered_in_a_grace_period_do_not_wait_for_its_end(fake: FakePulumi) -> None:
+    run.rotate("shop", run.new_passwords(["app"], 86400), print, wait=False)
+    fake.inventory = encrypted().model_copy(update={"users": fake.inventory.users})
+    updates, told = len(fake.phases), []
+    run.rotate("shop", run.new_certificates, told.append, wait=False)
+    assert len(fake.phases) == updates + 1
+    assert "all nodes have new certificates" in told[0]
+
+
+def test_a_clone_with_an_old_configuration_finishes_the_rotation_that_another_has_begun(fake: FakePulumi) -> None:
+    rotate(["app"])
+    stale = dict(fake.config)
+    run.rotate("shop", run.new_passwords(["app"], 86400), print, wait=False)
+    fake.config = stale
+    rotate(["app"])
+    assert list(fake.state["valid"]["app"]) == ["3"]
+
+
+@pytest.mark.parametrize("running", [UPDATE, RESTORE])
+def test_a_rotation_that_is_refused_leaves_nothing_for_the_next_update(fake: FakePulumi, running: str) -> None:
+    with alone("shop", running), pytest.raises(Busy):
+        rotate()
+    assert not fake.config
 
 
 def test_killed_at_any_moment_the_same_command_finishes_the_same_rotation(fake: FakePulumi) -> None:
