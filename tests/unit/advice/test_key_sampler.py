@@ -1,11 +1,11 @@
 """The sampler reads all keys of a small server and random ones of a large one, in small requests with long pauses."""
 
 import threading
-import time
 from typing import Any, cast
 
 import pytest
 
+from tests.unit.clock import FakeClock, StopAfter
 from topologies.advice import key_sampler
 from topologies.advice.key_sampler import KeySampler, longest_by_type
 from topologies.advice.samples import Elements, ShardKeys
@@ -67,8 +67,11 @@ def sample(server: FakeServer, seconds: float = 5.0) -> ShardKeys:
 
 
 @pytest.fixture(autouse=True)
-def no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
+def clock(monkeypatch: pytest.MonkeyPatch) -> FakeClock:
+    """A sampler without pauses, on a clock that the machine's speed does not move."""
     monkeypatch.setattr(key_sampler, "MOST_OF_ITS_TIME", 1.0)
+    monkeypatch.setattr(key_sampler, "time", fake := FakeClock(tick=0.00001))
+    return fake
 
 
 def test_all_keys_of_a_small_server() -> None:
@@ -93,18 +96,16 @@ def test_some_keys_of_a_large_server() -> None:
     }  # fmt: skip
 
 
-def test_the_node_works_a_hundredth_of_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_node_works_a_hundredth_of_the_time(monkeypatch: pytest.MonkeyPatch, clock: FakeClock) -> None:
     monkeypatch.setattr(key_sampler, "MOST_OF_ITS_TIME", 0.01)
-    started = time.monotonic()
-    found = sample(FakeServer(50_000), seconds=0.5)
-    took = time.monotonic() - started
-    assert found.busy_seconds <= 0.02 * took, "half of it is the last request, whose pause may end with the time"
+    found = KeySampler(cast(KeyLink, FakeServer(50_000)), 1, 0.5, StopAfter(clock, 60)).run()
+    assert 0 < found.busy_seconds <= 0.02 * clock.monotonic(), "half of it is the last request, whose pause may end with the time"
     assert found.searched < 50_000
 
 
 def test_it_ends_at_once_when_the_program_does() -> None:
     stopped = threading.Event()
     stopped.set()
-    started = time.monotonic()
-    KeySampler(cast(KeyLink, FakeServer(50_000)), 1, 60, stopped).run()
-    assert time.monotonic() - started < 5
+    server = FakeServer(50_000)
+    KeySampler(cast(KeyLink, server), 1, 60, stopped).run()
+    assert len(server.requests) <= 3

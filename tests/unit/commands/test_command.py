@@ -159,7 +159,7 @@ def healing() -> None:
         time.sleep(30)
     finally:
         print("healing", flush=True)
-        time.sleep(0.5)
+        sys.stdin.read()
         print("healed", flush=True)
 
 run({"many": many, "patient": patient, "healing": healing}[sys.argv.pop(1)])
@@ -171,7 +171,9 @@ def started(which: str, *how: str) -> "subprocess.Popen[str]":
     environment = {**os.environ, "PYTHONPATH": str(PROJECT_FOLDER)}
     before = signal.signal(signal.SIGHUP, signal.SIG_DFL)  # inherited: these tests may run under nohup themselves
     try:
-        return subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment)
+        return subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=environment
+        )
     finally:
         signal.signal(signal.SIGHUP, before)
 
@@ -204,6 +206,7 @@ def test_a_terminal_that_closes_does_not_interrupt_the_healing() -> None:
         process.send_signal(signal.SIGHUP)
         assert process.stdout.readline() == "healing\n"
         process.send_signal(signal.SIGHUP)
+        process.stdin.close()
         assert process.stdout.read() == "healed\n"
 
 

@@ -1,7 +1,6 @@
 """One shell runs all commands in a container: each with its own output, errors and exit code."""
 
 import os
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -59,6 +58,6 @@ def test_a_container_that_is_paused_meanwhile_stops_nobody(monkeypatch: pytest.M
     monkeypatch.setattr(container_shell, "END_SECONDS", 0.2)
     shell = ContainerShell("paused", LOCAL_HOST)
     assert shell.run("echo a").stdout == "a\n"
-    began = time.monotonic()
+    process = shell._shell
     shell.close()
-    assert time.monotonic() - began < 30
+    assert process.returncode < 0, "it was killed, not waited for"

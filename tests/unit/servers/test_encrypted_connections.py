@@ -1,9 +1,9 @@
 """The toolkit trusts the authority of a stack alone, and reaches its servers even when their certificates have expired."""
 
+import select
 import socket
 import ssl
 import threading
-import time
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -83,7 +83,7 @@ def test_session_tickets_do_not_count_as_an_unread_answer_when_nobody_logs_in(se
     client = open_client(server, None, "", TIMEOUTS, AUTHORITY.certificates, protocol=2)
     connection: Any = client.connection_pool.make_connection()
     connection.connect()
-    time.sleep(0.1)  # the server sends them after the handshake
+    select.select([connection._sock], [], [], 1)  # the server sends them after the handshake
     assert not connection.can_read()
     connection.disconnect()
 

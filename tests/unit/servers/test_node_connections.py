@@ -5,7 +5,6 @@ The servers are a few lines in this process that speak just enough of the protoc
 
 import socketserver
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -140,14 +139,12 @@ def test_a_hung_server_is_given_up_in_the_stated_time() -> None:
     release = threading.Event()
 
     def hang(_words: list[str]) -> bytes:
-        release.wait(5)
-        return b""
+        release.wait(30)
+        return b"+PONG\r\n"
 
     with serving(hang) as port:
-        started = time.monotonic()
         with pytest.raises(Unreachable, match=r"did not answer within 0\.3 s"):
             link_to(port, QUICK).ask("PING")
-        assert time.monotonic() - started < 4
         release.set()
 
 

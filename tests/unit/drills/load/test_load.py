@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import redis
@@ -15,7 +16,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 from redis.crc import key_slot
 
+from tests.unit.clock import FakeClock, StopAfter
 from tests.unit.observations import inventory_of
+from tests.waiting import wait_until
 from topologies.drills.events import CHUNK, CpuWait, FinalRead, Lane, Operation, Record, Reserve, Shed, Stall, decode
 from topologies.drills.history import parse
 from topologies.drills.load.client_agent import ClientAgent
@@ -195,14 +198,17 @@ def test_the_password_is_never_printed() -> None:
 
 
 class Server:
-    """Stands in for redis-py: answers by rule, after a delay."""
+    """Stands in for redis-py: answers by rule. The tenth answer takes `stall` seconds of its clock."""
 
-    def __init__(self, rule: Callable[[int, tuple[Any, ...]], Any]) -> None:
+    def __init__(self, rule: Callable[[int, tuple[Any, ...]], Any] = lambda _n, _args: b"ok", stall: float = 0.0) -> None:
         self.rule = rule
+        self.stall = stall
+        self.clock = FakeClock()
         self.calls: list[tuple[Any, ...]] = []
 
     def execute_command(self, *args: Any, **_options: Any) -> Any:
         self.calls.append(args)
+        self.clock.sleep(self.stall if self.stall and len(self.calls) == 10 else 0.0001)
         last_request().sends += 1
         return self.rule(len(self.calls), args)
 
@@ -216,14 +222,11 @@ class Server:
 def run_client(settings: ClientSettings, server: Server, seconds: float) -> list[Record]:
     client = ClientThread(settings, LANE, 0.0)
     client._client = server
-    client.declare(time.monotonic_ns())
-    client.start_at = time.monotonic_ns()
-    client.start()
+    client.declare(0)
+    client.stop = StopAfter(server.clock, seconds)
     client.begin.set()
-    time.sleep(seconds)
-    client.stop.set()
-    client.join(5)
-    assert not client.is_alive()
+    with patch("topologies.drills.load.client_thread.time", server.clock):
+        client.run()
     return list(parse(f"{line}\n".encode() for line in client.lines))
 
 
@@ -240,8 +243,8 @@ def test_a_client_writes_numbered_entries_at_its_rate_and_records_each() -> None
     records = run_client(with_(rate=200.0), server, 0.5)
     found = operations(records)
     planned = [op.start - op.late for op in found]
-    assert len(found) > 10
-    assert {later - earlier for earlier, later in pairwise(planned)} == {5_000_000}, "whatever the machine does meanwhile"
+    assert len(found) == 100
+    assert {later - earlier for earlier, later in pairwise(planned)} == {5_000_000}
     assert [op.value for op in found] == list(range(1, len(found) + 1))
     assert server.calls[0][0] == "EXISTS", "it connects before its plan begins"
     assert server.calls[1] == ("XADD", "drill:{a}:r1:3:0", "1-0", "v", "r1.3.1")
@@ -252,7 +255,7 @@ def test_a_client_writes_numbered_entries_at_its_rate_and_records_each() -> None
 
 def test_a_stall_does_not_hide_latency() -> None:
     """One answer takes 0.2 s: the writes that were planned meanwhile are late, and that counts."""
-    server = Server(lambda n, _args: time.sleep(0.2) if n == 10 else b"ok")
+    server = Server(stall=0.2)
     found = operations(run_client(with_(rate=200.0), server, 0.6))
     late = [op for op in found if op.late > 20_000_000]
     assert len(late) >= 25
@@ -260,7 +263,7 @@ def test_a_stall_does_not_hide_latency() -> None:
 
 
 def test_requests_later_than_their_time_out_are_counted_and_not_sent() -> None:
-    server = Server(lambda n, _args: time.sleep(0.4) if n == 10 else b"ok")
+    server = Server(stall=0.4)
     records = run_client(with_(rate=200.0, request_timeout=0.1), server, 0.7)
     shed = [record for record in records if isinstance(record, Shed)]
     assert sum(record.writes for record in shed) >= 50
@@ -270,11 +273,11 @@ def test_requests_later_than_their_time_out_are_counted_and_not_sent() -> None:
 
 
 def test_in_a_closed_loop_a_slow_server_makes_clients_slower_and_no_request_is_late() -> None:
-    server = Server(lambda n, _args: time.sleep(0.4) if n == 10 else b"ok")
+    server = Server(stall=0.4)
     records = run_client(with_(rate=200.0, request_timeout=0.1, closed_loop=True), server, 0.7)
     assert not [record for record in records if isinstance(record, Shed)]
     found = operations(records)
-    assert max(op.late for op in found) < 200_000_000
+    assert max(op.late for op in found) == 0
     planned = [op.start - op.late for op in found]
     assert min(later - earlier for earlier, later in pairwise(planned)) >= 5_000_000, "it does not catch up"
 
@@ -424,9 +427,7 @@ def test_a_client_process_streams_its_history_and_its_clock_can_be_read(local: t
     clock = synchronise(process)
     assert abs(clock.offset) <= clock.error + 2_000_000, "the same machine has the same clock"
     process.ask("start", origin=time.monotonic_ns())
-    deadline = time.monotonic() + 10
-    while kept.data.count(b"\n") < 20 and time.monotonic() < deadline:
-        time.sleep(0.02)
+    wait_until("twenty lines of history", lambda: kept.data.count(b"\n") < 20, 30)
     told = process.ask("stop")
     process.close()
     found = operations(list(parse(kept.data.splitlines(keepends=True))))
@@ -500,7 +501,7 @@ def test_lines_of_all_clients_are_handed_over_whole() -> None:
     for client in agent.clients:
         client._client = Server(lambda _n, _args: b"ok")
     agent.start(time.monotonic_ns())
-    time.sleep(0.3)
+    wait_until("a hundred writes of each client", lambda: any(client.operations < 100 for client in agent.clients), 30)
     told = agent.stop()
     agent.end()
     found = operations(list(parse(kept.data.splitlines(keepends=True))))
