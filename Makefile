@@ -6,20 +6,21 @@ MAKEFLAGS += --no-print-directory
 
 STACK ?= cluster
 # Values reach the commands through the environment, never as text of the recipe.
-export STACK NODE SPEC ENGINE DRILL WORKLOAD REPORT DATA HOURS SEED ARGS
+export STACK NODE SPEC ENGINE DRILL WORKLOAD REPORT DATA HOURS SEED PART ARGS
 
 ENV := source ./env.sh
 SETUP := bash toolchain/setup.sh
 # Tests whose programs cannot be installed are reported as not run.
 EXAMPLES := for step in node api browser; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
 
-# Stacks are tested side by side, the longest tests first; a test whose drill could not tell is repeated alone. Interrupted after two
-# hours, like by Ctrl-C, so that stacks are removed.
-LIVE := timeout --foreground --signal=INT --kill-after=300 2h pytest -q -n 3 --dist loadscope --no-loadscope-reorder \
-	-raR --reruns 2 --only-rerun '^NoAnswer: ' --ignore tests/live/test_engine_restart.py --durations 25 \
-	tests/drills/test_controls.py tests/drills tests/live
+# Two stacks at a time; the tests of a class or file stay in order, because they share a stack.
+LIVE := pytest -q -n 2 --dist loadscope --no-loadscope-reorder --durations 10
+# The test that restarts the Docker engine would disturb all others: it runs by itself.
+RESTART := tests/live/test_engine_restart.py
+SLOW := $(LIVE) --ignore $(RESTART) tests/live tests/drills
 
-.PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify test test-full soak bench lint docs
+.PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify check test test-live test-full \
+	test-rotation soak bench lint docs
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -65,17 +66,25 @@ matrix: ## Which topology and policy carries which use of Redis: measured, then 
 verify: ## Check the running stack against what is declared: STACK=
 	@$(ENV); python scripts/verify.py --stack "$$STACK" $$ARGS
 
-test: ## Lint, types and unit tests, then live tests on throw-away stacks; ARGS= goes to the live tests
-	@$(SETUP) client; $(EXAMPLES); $(MAKE) lint; $(ENV); \
-		pytest -q -n 2 tests/unit tests/program; \
-		$(LIVE) $$ARGS; \
-		pytest -q tests/live/test_engine_restart.py
+check: ## Lint, types, unit and program tests; needs neither Docker nor Pulumi
+	@$(MAKE) lint; $(ENV); pytest -q -n 2 --dist worksteal tests/unit tests/program
 
-test-full: ## Everything: all engines, repetitions, kills at random instants
-	@$(SETUP) all; $(EXAMPLES); $(MAKE) lint; $(ENV); \
-		pytest -q -n 2 tests/unit tests/program; \
-		$(LIVE) --full --ignore tests/live/test_large.py $$ARGS; \
-		pytest -q --full tests/live/test_large.py tests/live/test_engine_restart.py
+test: ## make check, then every topology, backup, restore, failover and drills on throw-away stacks; ARGS= goes to those
+	@$(MAKE) check
+	@echo "make check has passed. The live tests take about 4 minutes. On a new machine, building the images comes first (2 minutes)," \
+		"and so does building Pulumi if it cannot be downloaded (10 to 25 minutes)."
+	@$(SETUP) redis-8.0 client; $(ENV); $(LIVE) tests/smoke $$ARGS
+
+test-live: ## The wider live suite; it restarts the Docker engine if no other containers run
+	@$(SETUP) redis-8.0 client; $(EXAMPLES); $(ENV); $(SLOW) $$ARGS; pytest -q $(RESTART)
+
+test-full: ## Everything: all engines, repetitions, kills at random instants. PART=2/N runs the second of N equal parts
+	@if [[ "$${PART:-1/1}" = 1/* ]]; then $(MAKE) test ARGS=; fi
+	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --part "$${PART:-1/1}" $$ARGS; \
+		if [[ "$${PART:-1/1}" = 1/* ]]; then pytest -q $(RESTART); fi
+
+test-rotation: ## At most 10 minutes of the slower tests that are known to pass, chosen by the commit
+	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --rotation "$$(git rev-parse HEAD)" $$ARGS
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]
 	@$(SETUP) all; $(ENV); python -m tests.soak.run $${HOURS:+--hours "$$HOURS"} $${SEED:+--seed "$$SEED"} $${SPEC:+--spec "$$SPEC"} $$ARGS
@@ -83,9 +92,11 @@ soak: ## Random drills, changes, backups and restores on one throw-away stack, u
 bench: ## Times side by side with plain docker and redis-cli
 	@$(SETUP) redis-8.0 client; $(ENV); python -m bench.run $$ARGS
 
-lint: ## Style, types, import directions
-	@bash toolchain/steps/python.sh >&2; $(ENV); failed=0; \
-		for check in "ruff check ." "ruff format --check ." "mypy" "lint-imports"; do $$check || failed=10; done; exit $$failed
+lint: ## Style, types, import directions, shell scripts
+	@bash toolchain/steps/packages.sh lint >&2; bash toolchain/steps/python.sh >&2; $(ENV); failed=0; \
+		for check in "ruff check ." "ruff format --check ." "mypy" "lint-imports" "bash toolchain/lint_shell.sh"; do \
+			$$check || failed=10; \
+		done; exit $$failed
 
 docs: ## The documentation as a web site in site/; a broken link fails
 	@bash toolchain/steps/python.sh >&2; $(ENV); \

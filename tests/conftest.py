@@ -9,17 +9,17 @@ from pathlib import Path
 
 import pytest
 
+from tests import parts
 from tests.turns import take_turn
 
 TESTS = Path(__file__).resolve().parent
-LIVE = (TESTS / "live", TESTS / "drills")
+LIVE = (TESTS / "smoke", TESTS / "live", TESTS / "drills")
 STACK_NOTES = "t-*.note.json"
 """Each throw-away stack has such a file in .stacks/ while its test runs; see tests/live/sweep.py."""
 TLS_MODE = "TEST_TLS"
 """Environment variable with the encryption of throw-away stacks whose test does not set it."""
 FIGURE = "figure"
 """Key of a measured figure among a test's properties; shown at the end of a run, also of one with several workers."""
-TURN = pytest.StashKey[int]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -30,9 +30,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--tls", action="store_true", help="let throw-away stacks use `tls: required` where a test does not say otherwise"
     )
     group.addoption("--keep-failed", action="store_true", help="leave the stacks of failed live tests standing")
+    parts.add_options(group)
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(parts.Parts(config))
     if config.getoption("--tls"):
         os.environ[TLS_MODE] = "required"
     # A shell that starts pytest in the background makes it ignore Ctrl-C, and everything that tests start and interrupt, too.
@@ -43,11 +45,14 @@ def is_live(item: pytest.Item) -> bool:
     return any(folder in item.path.parents for folder in LIVE)
 
 
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Mark live tests, and leave out what belongs to the full run unless that was asked for."""
     for item in items:
         if is_live(item):
             item.add_marker(pytest.mark.live)
+        if TESTS / "drills" in item.path.parents:  # every drill judges times
+            item.add_marker(pytest.mark.timed)
     if config.getoption("--full"):
         return
     full_only = [item for item in items if item.get_closest_marker("full") is not None]
@@ -55,21 +60,16 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = [item for item in items if item not in set(full_only)]
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_setup(item: pytest.Item) -> None:
-    """A repeated test is alone on the machine, also while its stack is made."""
-    if is_live(item):
-        item.stash[TURN] = take_turn(alone=getattr(item, "execution_count", 1) > 1)
-
-
-@pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_runtest_teardown(item: pytest.Item) -> Generator[None, None, None]:
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """A test of time limits is alone on the machine, also while its stack is created and removed."""
+    if not is_live(item):
+        return (yield)
+    turn = take_turn(alone=item.get_closest_marker("timed") is not None)
     try:
-        yield
+        return (yield)
     finally:
-        if TURN in item.stash:
-            os.close(item.stash[TURN])
-            del item.stash[TURN]
+        os.close(turn)
 
 
 @pytest.hookimpl(wrapper=True)

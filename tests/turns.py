@@ -1,4 +1,4 @@
-"""Turns on the machine: live tests run side by side, but one that is repeated for want of a free processor has it to itself."""
+"""Turns on the machine: live tests run side by side, but a test of time limits has the machine to itself."""
 
 import fcntl
 import os

@@ -17,7 +17,7 @@ from tests.drills.doctor import DOCTORED, Doctored
 from tests.drills.drilling import FAST, answers, heal, journal_of, run_drill
 from tests.drills.rows import Row, judge
 from tests.drills.seeded import PROMISED, Control, drills_of, of_topology
-from tests.live.harness import ROOT, NoAnswer, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.waiting import wait_until
 from topologies.drills import steady_state
 from topologies.drills.definition import find
@@ -31,14 +31,12 @@ from topologies.errors import ExitCode
 from topologies.stack.inventory import Access, Topology
 
 HEALTHY_SECONDS = 60
-PASSED_TRIES = 3
 QUICK: tuple[Topology, ...] = ("standalone", "cluster")
-"""Where `make test` runs the drills on an intact stack, too; `make test-full` does so on all topologies."""
+"""Where `make test-live` runs the drills on an intact stack, too; `make test-full` does so on all topologies."""
 STOP_PRIMARY = DrillRequest(find("stop-primary"), Path(), check_roles=False)
 """The drill whose history is judged again."""
 OPTIONS = ("--no-up", "--rate", "200")
-"""Another `pulumi up` would be one more thing that meets the seeded fault. Clients that are late prove nothing, so they ask less:
-other tests run on the same processors."""
+"""Another `pulumi up` would be one more thing that meets the seeded fault. A low rate keeps the clients on time."""
 ShowRow = Callable[[Row], None]
 
 
@@ -99,18 +97,18 @@ class Controls:
         self, seeded_stack: SeededStack, drill: str, tmp_path: Path, show_row: ShowRow
     ) -> None:
         seeded_stack.restore()
-        result = run_drill(seeded_stack.stack, drill, tmp_path, *OPTIONS).answered()
+        result = run_drill(seeded_stack.stack, drill, tmp_path, *OPTIONS)
         journal = journal_of(result, tmp_path)
         show_row(Row(self.topology, "nothing", drill, journal.summary, result.code == ExitCode.OK, result.seconds))
         assert result.code == ExitCode.OK and journal.result == "met", result.told()
 
     def test_the_seeded_fault_is_caught(self, intact: SeededStack, control: Control, tmp_path: Path, show_row: ShowRow) -> None:
         intact.undo = seed(intact.access, control.steps)
-        result = run_drill(intact.stack, control.drill, tmp_path, *OPTIONS).answered()
+        result = run_drill(intact.stack, control.drill, tmp_path, *OPTIONS)
         journal = journal_of(result, tmp_path) if (tmp_path / "journal.json").exists() else None
         caught, by = judge(control, result.code, result.text, answers(journal) if journal else None)
-        if not caught and journal and any(note.startswith(EARLIER_RUN) for note in journal.notes):
-            raise NoAnswer(f"a void run may have restarted a node, which then lacks the seeded fault: {result.told()}")
+        was_void = journal and any(note.startswith(EARLIER_RUN) for note in journal.notes)
+        assert caught or not was_void, f"the machine stalled, and the void run removed the seeded fault: {result.told()}"
         show_row(Row(self.topology, control.seeded, control.drill, by, caught, result.seconds))
         assert caught, f"{by}\n{result.told()}"
 
@@ -133,14 +131,10 @@ class TestCluster(Controls):
     @pytest.fixture(scope="class")
     @classmethod
     def passed(cls, seeded_stack: SeededStack, tmp_path_factory: pytest.TempPathFactory) -> tuple[Journal, Path]:
-        """A drill that passed, with its history. The disk of a busy machine may keep all servers from answering for a moment."""
+        """A drill that passed, with its history."""
         seeded_stack.restore()
-        for _ in range(PASSED_TRIES):
-            folder = tmp_path_factory.mktemp("passed")
-            result = run_drill(seeded_stack.stack, "stop-primary", folder, *OPTIONS)
-            if result.code == ExitCode.OK:
-                break
-        result.ok()
+        folder = tmp_path_factory.mktemp("passed")
+        result = run_drill(seeded_stack.stack, "stop-primary", folder, *OPTIONS).ok()
         return journal_of(result, folder), folder / "history.jsonl"
 
     def test_a_true_history_passes_again(

@@ -19,6 +19,7 @@ from topologies.stack.inventory import Topology
 
 UP_SECONDS = 60
 SECONDS_PER_DRILL = 480
+EXPECTED_SECONDS = 30
 SHARE_OF_KILLS = 2
 """Each drill is repeated half as often as --kills says."""
 VALKEY = {"engine.name": "valkey", "engine.version": "9.1"}
@@ -30,7 +31,13 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """One test for each drill that is meant for the topology of a class."""
     if "drill_name" in metafunc.fixturenames:
         topology = metafunc.cls.topology
-        metafunc.parametrize("drill_name", [one.name for one in catalogue().values() if topology in one.topologies])
+        separate = pytest.mark.separate(seconds=EXPECTED_SECONDS * repetitions(metafunc.cls, metafunc.config))
+        names = [one.name for one in catalogue().values() if topology in one.topologies]
+        metafunc.parametrize("drill_name", [pytest.param(name, marks=separate) for name in names])
+
+
+def repetitions(drills: "type[EveryDrill]", config: pytest.Config) -> int:
+    return max(1, config.getoption("--kills") // SHARE_OF_KILLS) if drills.repeated else 1
 
 
 class EveryDrill:
@@ -56,7 +63,7 @@ class EveryDrill:
         self, stack: Stack, drill_name: str, pytestconfig: pytest.Config, tmp_path: Path, record_property: Record
     ) -> None:
         misfit = catalogue()[drill_name].misfit(stack.access().inventory)
-        repeat = max(1, pytestconfig.getoption("--kills") // SHARE_OF_KILLS) if self.repeated else 1
+        repeat = repetitions(type(self), pytestconfig)
         result = run_drill(stack, drill_name, tmp_path, "--repeat", str(repeat), seconds=SECONDS_PER_DRILL * repeat)
         if misfit:
             result.failed().says(misfit)

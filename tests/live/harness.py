@@ -54,10 +54,6 @@ TAIL_CHARACTERS = 6000
 NETWORK_STAYS = "timeout while waiting for state to become 'removed'"
 
 
-class NoAnswer(AssertionError):
-    """A drill that could not tell. It is neither passed nor wrong: `make test` repeats the test, alone on the machine."""
-
-
 @dataclass(frozen=True)
 class Result:
     """A command that has ended. `code` is its exit status, `seconds` how long it took."""
@@ -80,14 +76,8 @@ class Result:
         shown = reason or self.text[-TAIL_CHARACTERS:]
         return f"`{self.command}` ended with {self.code} after {self.seconds:.1f} s:\n{shown}\n{self.errors[-TAIL_CHARACTERS:]}"
 
-    def answered(self) -> "Result":
-        """Raises NoAnswer for a drill that could not tell. Other commands get no second try."""
-        if self.code == ExitCode.UNKNOWN and "scripts/drill.py" in self.command:
-            raise NoAnswer(self.told())
-        return self
-
     def ok(self) -> "Result":
-        assert self.answered().code == ExitCode.OK, self.told()
+        assert self.code == ExitCode.OK, self.told()
         return self
 
     def failed(self, code: int | None = None) -> "Result":
@@ -178,6 +168,8 @@ class Stack:
     extra_env: dict[str, str] = field(default_factory=dict)
     miscounted: set[str] = field(default_factory=set)
     """Names of its empty networks that Docker refuses to remove."""
+    _outputs: dict[bytes, str] = field(default_factory=dict, repr=False)
+    """What Pulumi printed as outputs, by the content of the state that it read."""
 
     @property
     def backend(self) -> str:
@@ -283,8 +275,12 @@ class Stack:
         return run([sys.executable, f"scripts/{name}.py", "--stack", self.name, *arguments], self.env, seconds, text)
 
     def outputs(self) -> dict[str, Any]:
-        answer = self.pulumi("stack", "output", "--json", "--show-secrets", "--stack", self.name, "--non-interactive")
-        outputs: dict[str, Any] = json.loads(answer.ok().output)
+        """The stack's outputs; Pulumi is started only when its state has changed."""
+        state = b"".join(path.read_bytes() for path in (self.folder / "state").glob(f".pulumi/stacks/*/{self.name}.json"))
+        if not state or state not in self._outputs:
+            answer = self.pulumi("stack", "output", "--json", "--show-secrets", "--stack", self.name, "--non-interactive")
+            self._outputs = {state: answer.ok().output}
+        outputs: dict[str, Any] = json.loads(self._outputs[state])
         return outputs
 
     # ---- what runs ------------------------------------------------------------------------------------------------
@@ -390,7 +386,8 @@ class Stack:
             with contextlib.suppress(NotFound, APIError):
                 volume.remove(force=True)
         if self.stack_file.exists():
-            self.pulumi("cancel", "--yes", "--stack", self.name)
+            if "PULUMI_BACKEND_URL" in self.extra_env or any((self.folder / "state").glob(".pulumi/locks/**/*.json")):
+                self.pulumi("cancel", "--yes", "--stack", self.name)
             # Nothing has to be handed over any more: killed servers make room at once.
             for container in self.containers():
                 with contextlib.suppress(APIError):

@@ -3,7 +3,7 @@
 import contextlib
 import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Any, Self
@@ -15,14 +15,21 @@ from redis.retry import Retry
 
 from tests.waiting import wait_until
 from topologies.errors import ToolkitError
+from topologies.health.observation import observe
 from topologies.servers.application_client import TopologyClient, application_client
+from topologies.servers.node_connections import Fleet
+from topologies.servers.replies import info_fields, text
 from topologies.servers.timeouts import Timeouts
+from topologies.spec.failure_policy import REPLICATION_IN_FLIGHT
 from topologies.stack.inventory import Access
 
 WRITERS = 4
 PAUSE_SECONDS = 0.002
 """Between two writes of one writer: the load is there to be interrupted, not to measure speed."""
 BATCH = 500
+SURVIVES_KILL = {"persistence.aof.fsync": "no"}
+"""A policy under which a killed server loses nothing (`FailurePolicy.lost_when_killed`); the default, `everysec`, may lose 2 s.
+`always` promises that too, but makes servers wait for a busy disk."""
 
 
 @dataclass
@@ -48,6 +55,8 @@ class Load:
         self._lock = threading.Lock()
         self._last = 0.0
         self.longest_pause = 0.0
+        self._times: dict[str, tuple[float, float]] = {}  # when each write was sent, and when it was acknowledged
+        self._crashes: list[tuple[float, float]] = []
         self._parts = [Ledger() for _ in range(writers)]
         self._threads = [
             threading.Thread(target=self._write, args=(number, part), daemon=True) for number, part in enumerate(self._parts)
@@ -55,13 +64,24 @@ class Load:
 
     @property
     def ledger(self) -> Ledger:
-        """All writers' parts together."""
+        """All writers' parts together, without the writes that a crash of a primary may lose."""
         joined = Ledger()
         for part in self._parts:
-            joined.acknowledged |= dict(part.acknowledged)
+            joined.acknowledged |= {key: value for key, value in dict(part.acknowledged).items() if self._is_promised(key)}
             joined.unknown += part.unknown
             joined.last_acknowledged = max(joined.last_acknowledged, part.last_acknowledged)
         return joined
+
+    @contextlib.contextmanager
+    def crash_of_primary(self) -> Iterator[None]:
+        """Kill a primary in this block. Replication is asynchronous, so its last writes are not promised to survive."""
+        began = time.monotonic()
+        yield
+        self._crashes.append((began - REPLICATION_IN_FLIGHT, time.monotonic()))
+
+    def _is_promised(self, key: str) -> bool:
+        sent, acknowledged = self._times[key]
+        return not any(acknowledged >= start and sent <= end for start, end in self._crashes)
 
     def wait_for(self, count: int, seconds: float = 30) -> None:
         """Wait until `count` writes were acknowledged in all."""
@@ -98,7 +118,9 @@ class Load:
             key, value = f"{self._prefix}:{number}:{count}", f"{number}-{count}"
             try:
                 client = client or plain_client(self._access)
+                sent = time.monotonic()
                 if client.set(key, value):
+                    self._times[key] = (sent, time.monotonic())
                     part.acknowledged[key] = value
                     part.last_acknowledged = time.monotonic()
                     self._end_pause()
@@ -162,3 +184,23 @@ def fill(access: Access, prefix: str, count: int = 2000) -> Ledger:
         ledger.acknowledged |= part
     client.close()
     return ledger
+
+
+def wait_until_durable(access: Access, seconds: float = 30) -> None:
+    """Wait until every write so far has reached all replicas that answer, and has left each server's AOF buffer.
+
+    An acknowledgement promises neither. Call this before a kill that must lose nothing.
+    """
+    roles = {node.name: node.replication for node in observe(access).answering if node.replication}
+    nodes = tuple(access.inventory.node(name) for name in roles)
+    written = {node.shard: roles[node.name].offset for node in nodes if roles[node.name].role == "primary"}
+
+    with Fleet(access, nodes) as fleet:
+        for node in nodes:
+
+            def missing(node=node) -> str:
+                info = info_fields(text(fleet.links[node.name].ask("INFO", "replication", "persistence")))
+                behind, buffered = written[node.shard] - int(info["master_repl_offset"]), int(info.get("aof_buffer_length", 0))
+                return f"{behind} bytes behind, {buffered} bytes in the AOF buffer" if behind > 0 or buffered else ""
+
+            wait_until(f"all writes on the disk of {node.name}", missing, seconds)

@@ -12,14 +12,13 @@ import pytest
 from tests.conftest import FIGURE
 from tests.live.faults import kill_servers, roles, stop_together, switch, wait_until_failed
 from tests.live.harness import ROOT, Stack, run_infra, throw_away_stack
-from tests.live.ledger import Load, fill, lost
-from tests.waiting import patient
+from tests.live.ledger import SURVIVES_KILL, Load, fill, lost, wait_until_durable
+from topologies.drills.judge.objectives import policy_of
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 
 UP_SECONDS = 60
-LOOK_SECONDS = 3  # for one look at all nodes, on a machine that may stand still for a moment
 RECOVERY_SECONDS = 45
 """From the kill of every server until the stack is as declared: restart, load, for clusters the rejoin delay, and with Sentinel
 the time until a replica that missed a failover is corrected."""
@@ -49,7 +48,7 @@ class Lifecycle:
     @pytest.fixture(scope="class")
     @classmethod
     def stack(cls, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-        settings = {**FAST.get(cls.topology, {}), **SIZE, **cls.engine, **cls.settings}
+        settings = {**FAST.get(cls.topology, {}), **SIZE, **SURVIVES_KILL, **cls.engine, **cls.settings}
         topic = "-".join([cls.topology, *(value.replace(".", "") for value in cls.engine.values())])
         folder = tmp_path_factory.mktemp("stacks")
         with throw_away_stack(topic, ROOT / "configs" / f"{cls.topology}.yaml", folder, request.config, **settings) as made:
@@ -68,8 +67,7 @@ class Lifecycle:
 
     def test_it_comes_up_from_nothing(self, stack: Stack, figure: Callable[[str], None]) -> None:
         came = stack.up().ok()
-        took = stack.wait_healthy(stack.access(), UP_SECONDS)
-        assert took < patient(LOOK_SECONDS), f"`pulumi up` ended {took:.1f} s before the stack was as declared"
+        stack.wait_healthy(stack.access(), seconds=0)  # `pulumi up` ends only when the stack is as declared
         figure(f"pulumi up {came.seconds:.1f} s")
 
     def test_the_state_of_the_stack_shows_no_password(self, stack: Stack, access: Access) -> None:
@@ -128,6 +126,7 @@ class Lifecycle:
     def test_every_server_killed_at_the_same_instant_comes_back_and_loses_nothing(
         self, stack: Stack, access: Access, figure: Callable[[str], None]
     ) -> None:
+        assert policy_of(access.inventory).lost_when_killed == 0
         before = run_ids(access)
         with Load(access, "killed") as load:
             load.wait_for(500)
@@ -146,6 +145,7 @@ class Lifecycle:
             f"0 of {len(ledger.acknowledged)} acknowledged writes lost ({len(at_kill.acknowledged)} before the kill)"
         )
 
+    @pytest.mark.timed
     def test_a_stop_of_the_whole_stack_ends_in_bounded_time_and_loses_nothing(
         self, stack: Stack, access: Access, figure: Callable[[str], None]
     ) -> None:
@@ -171,7 +171,7 @@ class Lifecycle:
             waited = b"min-replicas-to-write is" in stack.container(last).logs(since=started)
             assert waited, f"{last} took writes while others could elect its replica"
         assert not any(codes.values()), f"exit codes {codes}"
-        assert took <= patient(STOP_SECONDS), f"stopping {len(nodes)} nodes at once took {took:.1f} s"
+        assert took <= STOP_SECONDS, f"stopping {len(nodes)} nodes at once took {took:.1f} s"
         ledger = load.ledger
         missing = lost(access, ledger)
         assert missing == [], f"{len(missing)} of {len(ledger.acknowledged)} acknowledged writes are lost: {missing[:5]}"
@@ -181,6 +181,7 @@ class Lifecycle:
         self, stack: Stack, access: Access, figure: Callable[[str], None]
     ) -> None:
         ledger = fill(access, "before-removal", KEYS)
+        wait_until_durable(access)
         victim = next(name for name, role in sorted(roles(access).items()) if role == "primary")
         stack.container(victim).remove(force=True)
         healed = stack.up("--refresh").ok()
@@ -198,6 +199,7 @@ class Lifecycle:
         ledger = fill(access, "before-loss", KEYS)
         for role in ("replica", "primary"):
             victim = next(name for name, found in sorted(roles(access).items()) if found == role)
+            wait_until_durable(access)
             lose_node(stack, victim)
             if role == "primary":
                 wait_for_takeover(stack, access, victim)

@@ -22,7 +22,7 @@ MISSING = "" if (API / ".venv" / ".complete").exists() else "examples/api/.venv 
 LIMIT = 40
 NOTICED_SECONDS = 0.5
 
-pytestmark = [pytest.mark.skipif(bool(MISSING), reason=MISSING), pytest.mark.full]
+pytestmark = [pytest.mark.skipif(bool(MISSING), reason=MISSING), pytest.mark.full, pytest.mark.timed]
 
 
 @pytest.fixture(scope="module", params=["cluster", pytest.param("sentinel", marks=pytest.mark.full)])

@@ -47,6 +47,7 @@ def restic(stack: Stack, words: str) -> Any:
     )  # fmt: skip
 
 
+@pytest.mark.timed
 def test_with_a_pause_the_shards_are_cut_at_once(stack: Stack) -> None:
     access = stack.access()
     with Load(access, "ordered", writers=1) as load:

@@ -163,6 +163,7 @@ PATIENCE_SECONDS = 60
 
 
 @pytest.mark.usefixtures("access")
+@pytest.mark.timed
 def test_a_repository_that_nobody_serves_is_named_within_a_minute_and_nothing_is_touched(stack: Stack) -> None:
     host, port = unused_place()
     place = f"rest:http://{host}:{port}/"

@@ -1,6 +1,6 @@
 """The Docker engine itself goes down and comes back: every stack with it.
 
-`make test` runs this file alone and last, and leaves it out on an engine that runs other containers or belongs to somebody else.
+The slower tiers run this file alone and last, and skip it on an engine that runs other containers or belongs to somebody else.
 """
 
 import os
@@ -13,7 +13,7 @@ import pytest
 
 from tests.conftest import FIGURE
 from tests.live.harness import PREFIX, ROOT, Stack, engine, throw_away_stack
-from tests.live.ledger import fill, lost
+from tests.live.ledger import fill, lost, wait_until_durable
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import docker_client
@@ -88,6 +88,7 @@ def test_after_a_crash_of_the_engine_the_next_up_starts_what_the_engine_leaves_s
     """An engine that was killed stops the containers that survived it when it is back, and may not start them again."""
     access = stack.access()
     ledger = fill(access, "before-crash", 2000)
+    wait_until_durable(access)
     restart(signal.SIGKILL)
     came = stack.up("--refresh").ok()
     renewed = stack.access()

@@ -20,7 +20,7 @@ DRILL_SECONDS = 400
 BACK = "writes are back"
 """What a drill tells when a replica took over while the fault lasted."""
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.timed]
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes
 from tests.live.moving_load import MovingLoad
 from tests.live.test_archive_agent import flush, moment_of, servers_second, wait_archived
 from tests.live.test_backup import listed
-from tests.waiting import patient, wait_until
+from tests.waiting import wait_until
 from topologies.errors import ExitCode
 
 BACKUP = {"schedule": "* * * * *", "point_in_time": True}
@@ -72,6 +72,7 @@ def await_backup(stack: Stack) -> None:
     wait_until("a backup", lambda: "" if newest() > before else f"the newest is {before}", BACKUP_SECONDS, 5)
 
 
+@pytest.mark.timed
 def test_a_stack_on_one_machine_moves_to_three(stack: Stack, record_property: Record) -> None:
     with beside(stack, "one", {**SMALL, "topology": "sentinel", "replicas": 1}) as old:
         old.script("up").ok()
@@ -84,7 +85,7 @@ def test_a_stack_on_one_machine_moves_to_three(stack: Stack, record_property: Re
             migrate(stack, "run", "--from", f"stack:{old.name}").ok()
             done = json.loads(migrate(stack, "cut-over", "--json").ok().output)
         record_property(FIGURE, f"cut-over: {done['seconds']:.3f} s, for applications {load.longest_pause:.3f} s")
-        assert done["seconds"] < patient(MOST_PAUSE_SECONDS)
+        assert done["seconds"] < MOST_PAUSE_SECONDS
         assert done["keys"] >= KEYS
         assert load.problems(plain_client(target)) == []
         migrate(stack, "confirm").ok()

@@ -18,7 +18,7 @@ from tests.live.ledger import fill, lost
 from tests.live.lifecycle import Record
 from topologies.spec.tls_settings import handshake_seconds
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.timed]
 
 SHARDS = 12
 SPEC: dict[str, Any] = {

@@ -65,6 +65,7 @@ def break_off_cut_over(stack: Stack) -> None:
         writes.refuse()
 
 
+@pytest.mark.timed
 def test_a_plain_redis_moves_into_a_cluster_and_back(stack: Stack, source: PlainSource, record_property: Record) -> None:
     access = stack.access()
     with MovingLoad([source.client, lambda: plain_client(access)], "moving", **LOAD) as load:

@@ -143,6 +143,7 @@ def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stac
     assert not missing_nodes(stays)
 
 
+@pytest.mark.timed
 def test_a_failover_is_reported_within_seconds(stacks: tuple[Stack, Stack], receiver: Receiver) -> None:
     stack = stacks[0]
     access = stack.access()

@@ -10,7 +10,7 @@ from docker.types import Ulimit
 
 from tests.live.faults import kill_servers
 from tests.live.harness import Stack, engine, throw_away_stack
-from tests.live.ledger import Load, fill, lost
+from tests.live.ledger import Load, fill, lost, wait_until_durable
 from topologies.health.observation import observe
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Link, node_client
@@ -177,6 +177,7 @@ def test_the_append_only_file_is_switched_without_a_restart_and_survives_kills(
             assert lost(access, load.ledger) == []
             if value == "no":
                 Link(access, access.inventory.node("node-1")).ask("SAVE")  # what comes after is the risk of that policy
+            wait_until_durable(access)
             kill_servers(stack, access.inventory.data_nodes)
             stack.wait_healthy(access, 90)
             assert values(access, "appendonly") == {"node-1": value}

@@ -12,7 +12,7 @@ from redis.crc import key_slot
 
 from tests.live.faults import hang, kill_servers
 from tests.live.harness import Stack, throw_away_stack
-from tests.live.ledger import Ledger, fill, lost
+from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
 from tests.waiting import wait_until
 from topologies.health.slots import ClusterSlots
@@ -219,6 +219,7 @@ def test_after_the_loss_of_most_primaries_replicas_take_over_when_they_are_told_
     live = look(access)
     victims = [name for name in live.primaries if live.slots_of(name)][:2]
     heirs = {name: live.replicas_of(name)[0] for name in victims}
+    wait_until_durable(access)
     kill_servers(stack, [access.inventory.node(name) for name in victims])
     for name in victims:
         stack.container(name).kill()

@@ -8,7 +8,7 @@ import pytest
 
 from tests.live.faults import role_of, roles
 from tests.live.harness import ROOT, Stack, throw_away_stack
-from tests.live.ledger import fill, lost
+from tests.live.ledger import fill, lost, wait_until_durable
 from tests.live.lifecycle import UP_SECONDS, Lifecycle
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
@@ -39,6 +39,7 @@ def test_a_primary_that_was_replaced_while_it_was_down_replaces_nobody_when_all_
     stack.container(old).kill()  # and the engine does not start it again
     new = switchover(access, takeover=True).new
     ledger = fill(access, "since")
+    wait_until_durable(access)
     follower = next(node.name for node in access.inventory.data_nodes if node.name not in (old, new))
     for name in (new, follower):
         stack.container(name).kill()
@@ -74,6 +75,7 @@ def test_of_two_nodes_that_were_both_primary_none_replaces_the_other(stack: Stac
     stack.container(old).kill()
     new = switchover(access, takeover=True).new
     ledger = fill(access, "since")
+    wait_until_durable(access)
     stack.container(new).kill()
     stack.container(old).start()
     returned = Link(access, access.inventory.node(old))

@@ -10,7 +10,7 @@ import pytest
 from redis.crc import key_slot
 
 from tests.live.harness import Stack, throw_away_stack
-from tests.live.ledger import Ledger, Load, fill, lost
+from tests.live.ledger import Ledger, Load, fill, lost, wait_until_durable
 from tests.live.movers import SLOW, assert_whole, await_begun, kill_in_the_middle, look, start, stored
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed, ToolkitError
@@ -88,6 +88,7 @@ def test_an_aborted_move_goes_back_and_nothing_new_begins_before_that(access: Ac
     assert lost(access, ledger) == []
 
 
+@pytest.mark.timed
 def test_clients_read_and_write_on_while_slots_move(access: Access, stack: Stack) -> None:
     ledger = fill(access, "reader", 5000)
     stop, slow, wrong = threading.Event(), [], []
@@ -146,11 +147,13 @@ class Mover:
 
 
 def assert_only_delayed(access: Access, stack: Stack, source: str, victim: str, ledger: Ledger) -> None:
-    """`victim` is killed while `source` gives most of its slots away: the move goes on, and nothing is lost."""
+    """`victim` is killed while `source` gives most of its slots away: the move goes on, and loses only writes in flight."""
+    wait_until_durable(access)
     with Load(access, f"during-{next(iter(ledger.acknowledged))}", writers=2) as load:
         with Mover(access, {source: 0.1}) as mover:
             load.wait_for(200)
-            stack.container(victim).kill()
+            with load.crash_of_primary():
+                stack.container(victim).kill()
         assert mover.error is None, mover.error
     stack.container(victim).start()
     stack.wait_healthy(access, 60)

@@ -55,6 +55,7 @@ class Rotating:
             yield made
 
     @pytest.mark.parametrize("drill", ["rotate-passwords", "rotate-certificates", "rotate-ca"])
+    @pytest.mark.timed
     def test_no_request_fails(self, stack: Stack, drill: str, tmp_path: Path, record_property: Record) -> None:
         journal = journal_of(run_drill(stack, drill, tmp_path, "--workload", "session", seconds=DRILL_SECONDS).ok(), tmp_path)
         (unnoticed,) = [one for repetition in journal.repetitions if (one := repetition.check("unnoticed"))]
@@ -217,6 +218,7 @@ def test_without_a_grace_period_the_drill_fails(stack: Stack, tmp_path: Path) ->
 
 @pytest.mark.full
 @pytest.mark.parametrize("stack", [MORE_SECRETS], ids=["sentinel"], indirect=True)
+@pytest.mark.timed
 def test_nobody_else_can_read_a_secret_while_the_stack_is_worked_on(stack: Stack, tmp_path: Path) -> None:
     began, secrets = time.time(), secrets_of(stack)
     with watched_arguments() as arguments:

@@ -13,7 +13,7 @@ import pytest
 from tests.live.faults import kill_servers, role_of, roles, server_process
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.live.lifecycle import UP_SECONDS, Lifecycle
-from tests.waiting import patient, wait_until
+from tests.waiting import wait_until
 from topologies.errors import Unreachable
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import pairs
@@ -35,6 +35,7 @@ def stack(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Stack]:
         yield made
 
 
+@pytest.mark.timed
 def test_a_primary_that_came_back_in_the_middle_of_its_failover_acknowledges_nothing(stack: Stack) -> None:
     access = stack.access()
     before = roles(access)
@@ -60,7 +61,7 @@ def test_a_primary_that_came_back_in_the_middle_of_its_failover_acknowledges_not
         for sentinel in sentinels:
             sentinel.start()
         stack.wait_promoted(access, old.name, 30)
-    acknowledged, deadline = 0, time.monotonic() + patient(20)
+    acknowledged, deadline = 0, time.monotonic() + 20
     while role_of(returned) != "replica":
         assert time.monotonic() < deadline, "it still believes that it is primary"
         acknowledged += acknowledges(returned)

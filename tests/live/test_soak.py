@@ -13,6 +13,8 @@ SECONDS = 600
 
 
 @pytest.mark.full
+@pytest.mark.timed
+@pytest.mark.separate(seconds=SECONDS + 60)
 def test_random_steps_never_contradict_each_other(chance: random.Random, tmp_path: Path) -> None:
     topology = chance.choice(["replication", "sentinel", "cluster"])
     code = soak(ROOT / "configs" / f"{topology}.yaml", {}, None, chance.randrange(10_000), SECONDS, tmp_path)

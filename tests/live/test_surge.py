@@ -88,6 +88,7 @@ def watching_copies(access: Access) -> Iterator[dict[str, float]]:
 
 
 @pytest.mark.parametrize("topology", ["cluster", "sentinel", "replication"])
+@pytest.mark.timed
 def test_every_shard_has_a_copy_in_sync_all_the_time(
     topology: str, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:

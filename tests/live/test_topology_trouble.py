@@ -14,7 +14,7 @@ import pytest
 from tests.conftest import FIGURE
 from tests.live.faults import roles
 from tests.live.harness import Stack
-from tests.live.ledger import BATCH, Ledger, Load, fill, lost
+from tests.live.ledger import BATCH, Ledger, Load, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, look
 from tests.live.shapes import (
     CLUSTER,
@@ -48,7 +48,6 @@ UP_SECONDS = 900
 PATIENCE_SECONDS = 90
 JOURNAL_SECONDS = 180
 """New nodes have to start and join before slots move, which took over a minute on two busy cores."""
-UNSENT_WRITES = 10
 
 Make = Callable[[dict[str, Any]], Stack]
 Record = Callable[[str, object], None]
@@ -119,10 +118,12 @@ def test_a_primary_that_dies_in_the_middle_only_delays_the_change(make: Make, sh
         prefix = "node-1-" if goal == 5 else "node-5-" if shrinking == "source" else "node-2-"
         victim = next(name for name in look(access).primaries if name.startswith(prefix))
         stack.configure(shards=str(goal))
+        wait_until_durable(access)
         with Load(access, f"to {goal}", WRITERS) as load:
             process = start_up(stack)
             await_journal(access, partial(has_ended, process), partial(told_by_up, stack))
-            stack.container(victim).kill()
+            with load.crash_of_primary():
+                stack.container(victim).kill()
             stack.wait_promoted(access, victim, PATIENCE_SECONDS)
             stack.container(victim).start()
             process.wait(timeout=UP_SECONDS)
@@ -133,8 +134,7 @@ def test_a_primary_that_dies_in_the_middle_only_delays_the_change(make: Make, sh
         assert len(assert_whole(access).primaries) == goal
         assert lost(access, before) == []
         missing = [key for part in ledgers for key in lost(access, part)]
-        # Replication is asynchronous: what a killed primary had not yet sent may be gone, and nothing else.
-        assert len(missing) <= UNSENT_WRITES * len(ledgers), f"acknowledged writes are lost: {missing[:5]}"
+        assert missing == [], f"acknowledged writes are lost: {missing[:5]}"
 
 
 def test_replicas_come_and_go_also_when_a_later_one_has_become_primary(make: Make) -> None:

@@ -1,6 +1,7 @@
 """Another engine version or image: one node after the other, under load; one that does not work stops at its first node."""
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -9,13 +10,12 @@ import pytest
 from tests.live.conftest import BASE
 from tests.live.faults import hang
 from tests.live.harness import Stack, throw_away_stack
-from tests.live.ledger import Load, fill, lost
+from tests.live.ledger import Load, fill, lost, wait_until_durable
 from topologies.health.observation import observe
 from topologies.stack.inventory import Access
 
 pytestmark = pytest.mark.live
 
-UNSENT_WRITES = 10
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
 SPEC = {
     **SMALL,
@@ -95,18 +95,18 @@ def test_a_node_that_is_lost_is_back_before_any_other_is_replaced(
         access = made.access()
         made.wait_healthy(access, 60)
         kept = fill(access, "before")
+        wait_until_durable(access)
         with Load(access, "during", writers=2) as load:
             load.wait_for(50)
-            made.container(victim).remove(force=True)
+            with load.crash_of_primary() if victim == "node-1-1" else nullcontext():
+                made.container(victim).remove(force=True)
             if victim == "node-1-1":
                 made.wait_promoted(access, victim, 30)
             made.configure(**{"engine.version": "8.0"})
             made.up("--refresh").ok()
         assert all(version.startswith("8.0.") for version in versions(access).values())
         made.wait_healthy(access, 60)
-        missing = lost(access, load.ledger)
-        # A primary that is killed takes with it what it had not sent yet; nothing else may go.
-        assert len(missing) <= (UNSENT_WRITES if victim == "node-1-1" else 0), missing[:5]
+        assert lost(access, load.ledger) == []
         assert lost(access, kept) == []
         made.preview("--expect-no-changes").ok()
 

@@ -1,10 +1,13 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the other steps need, when their programs are missing.
+#
+# usage: packages.sh [lint]   with lint: what `make lint` needs instead, so no Docker
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=packages
 
 missing=()
+PURPOSE="${*: -1}"
 
 # need PACKAGES TEST...: adds PACKAGES to the missing ones when TEST fails.
 need() {
@@ -34,6 +37,10 @@ find_missing() {
     missing=()
     need ca-certificates test -s /etc/ssl/certs/ca-certificates.crt
     need "python3 python3-venv" has_python
+    if [ "$PURPOSE" = lint ]; then
+        need shellcheck has shellcheck
+        return
+    fi
     if ! has docker >/dev/null; then missing+=("$(client_package)"); fi
     need "docker.io iptables" has_engine
     need procps has pgrep
@@ -62,7 +69,7 @@ main() {
         return
     fi
     take_lock packages
-    run_shown "installing ${missing[*]}" "$LOG_ROOT/apt.log" bash "$0" work ||
+    run_shown "installing ${missing[*]}" "$LOG_ROOT/apt.log" bash "$0" work "$PURPOSE" ||
         die "$EXIT_UNREACHABLE" "apt-get could not install: ${missing[*]} (log $LOG_ROOT/apt.log)"
     drop_lock
     say "installed ${missing[*]}"
