@@ -10,7 +10,7 @@ engine:
   version: "8.0"
 
 cluster:
-  node_timeout_seconds: 5     # a failover takes about 7 to 9 s
+  node_timeout_seconds: 5     # decides how long a failover takes: docs/guarantees.md
   full_coverage: false        # the other shards keep working while one is down
 
 memory:

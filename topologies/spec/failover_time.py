@@ -1,6 +1,6 @@
 """How long a failover may take: formulas, so that "within the bound" means something. All times in seconds.
 
-Source: `clusterCron` and `clusterHandleSlaveFailover` for Cluster, measurements for Sentinel (docs/guide/drills.md has both).
+Source: `clusterCron` and `clusterHandleSlaveFailover` for Cluster, measurements for Sentinel (see docs/redis-behaviour.md).
 A bound covers the window that clients see: from the first refused to the first acknowledged write of the shard.
 """
 

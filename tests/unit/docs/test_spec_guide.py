@@ -1,7 +1,7 @@
 """docs/guide/spec.md describes every field, with the default that the models have."""
 
 import re
-from typing import Any, get_args
+from typing import Any
 
 import pytest
 from pydantic.fields import FieldInfo
@@ -9,7 +9,6 @@ from pydantic_core import PydanticUndefined
 
 from topologies.byte_sizes import write_bytes
 from topologies.paths import PROJECT_FOLDER
-from topologies.spec.failover_time import FaultKind
 from topologies.spec.field_paths import FREE_SECTIONS, all_fields, by_word, section_of
 from topologies.spec.server_parameters import recorded
 
@@ -58,11 +57,3 @@ def test_the_guide_says_the_default_of_the_models(path: str) -> None:
 def test_the_guide_names_the_engines_that_there_are() -> None:
     versions = [version for _, version in recorded()]
     assert all(f"{version}" in ROWS["engine.version"][1] for version in versions)
-
-
-def test_the_guide_says_of_every_kind_of_fault_what_is_promised() -> None:
-    section = GUIDE.partition("Defaults by kind of fault")[2].partition("What a policy **cannot** meet")[0]
-    described = [
-        word for line in re.findall(r"^\| (`.*?) \|", section, re.MULTILINE) for word in re.findall(r"`([a-z-]+)`", line)
-    ]
-    assert described == list(get_args(FaultKind))

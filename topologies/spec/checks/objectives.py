@@ -1,6 +1,6 @@
 """Objectives that cannot be met on any machine, because of other fields of the same spec.
 
-How long a failover takes and what it costs are the formulas of `spec/failover_time.py`; docs/decisions/drills.md has the table.
+How long a failover takes and what it costs are the formulas of `spec/failover_time.py`; docs/guarantees.md has the tables.
 """
 
 import math
