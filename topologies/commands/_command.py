@@ -4,7 +4,6 @@ A script defines a function with typer's annotations and ends with `run(function
 error that the user can solve gives one message without a traceback, and an exit code of `topologies/errors.py`.
 """
 
-import json
 import os
 import signal
 import sys
@@ -15,8 +14,10 @@ from types import FrameType
 from typing import Annotated, Any, NoReturn
 
 import typer
-from rich.console import Console
 
+from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
+from topologies.commands._output import print_json as print_json  # noqa: PLC0414
+from topologies.commands._output import tolerate_any_locale
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.package_commands import PROGRAM, with_package_commands
 from topologies.spec.stack_name import STACK_NAME
@@ -25,28 +26,7 @@ from topologies.stack.pulumi import other_stacks
 
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""
-WIDTH_WITHOUT_TERMINAL = 120
 HELP_OPTIONS = {"help_option_names": ["-h", "--help"]}
-
-
-class _Console(Console):
-    """A console that raises BrokenPipeError instead of ending the process, so that `exit_code` can handle it."""
-
-    def on_broken_pipe(self) -> None:
-        raise BrokenPipeError
-
-
-def make_console(*, stderr: bool = False) -> Console:
-    """A console that prints text as it is, and with wide lines for a pipe."""
-    console = _Console(stderr=stderr, highlight=False, markup=False, soft_wrap=stderr)
-    if not console.is_terminal and "COLUMNS" not in os.environ:
-        console.width = WIDTH_WITHOUT_TERMINAL
-    return console
-
-
-def print_json(data: Any) -> None:
-    """Print data for programs to stdout."""
-    sys.stdout.write(json.dumps(data, indent=2, ensure_ascii=False) + "\n")
 
 
 def stack_name(value: str | None) -> str:
@@ -137,6 +117,7 @@ def _remember(_context: Any, option: Any, value: str | None) -> None:
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
     """Run a script's function, or an app with several commands, and end the process with its exit code."""
+    tolerate_any_locale()
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is not signal.SIG_IGN:  # as `nohup` wants it
             signal.signal(number, _interrupt)

@@ -61,7 +61,7 @@ def main(
 
 def _read(path: Path) -> Result:
     try:
-        return read_result(path.read_text(), str(path))
+        return read_result(path.read_text(encoding="utf-8"), str(path))
     except (OSError, UnicodeDecodeError) as error:
         raise InvalidInput(f"{path} cannot be read: {error}; make it with `scripts/benchmark.py --json > {path}`") from None
 

@@ -27,7 +27,7 @@ def main(
             target.parent.mkdir(exist_ok=True)
             target.unlink(missing_ok=True)
             target.touch(mode=0o600 if name == PASSWORDS else 0o644)
-            target.write_text(text)
+            target.write_text(text, encoding="utf-8")
     except OSError as error:
         raise InvalidInput(f"{folder} cannot be written: {error.strerror}; name another folder with --output") from None
     if as_json:

@@ -165,7 +165,7 @@ def _logins(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mappin
 
 def shared_files() -> dict[str, str]:
     """Start and health scripts, the same for every node; no secret in them."""
-    return {f"{SCRIPTS}/{path.name}": path.read_text() for path in sorted(NODE_SCRIPTS.glob("*.sh"))}
+    return {f"{SCRIPTS}/{path.name}": path.read_text(encoding="utf-8") for path in sorted(NODE_SCRIPTS.glob("*.sh"))}
 
 
 def start_command(node: PlannedNode) -> list[str]:

@@ -1,0 +1,68 @@
+"""Users' text is printed as it is, and no locale makes a command fail."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+from rich.table import Table
+from rich.text import Text
+
+from topologies.commands._command import make_console
+from topologies.paths import PROJECT_FOLDER
+
+ASCII_LOCALE = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+
+
+def table_of(text):
+    table = Table("key")
+    table.add_row(text)
+    return table
+
+
+@pytest.mark.parametrize("wrap", [str, Text, table_of])
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("user:id:7", "user:id:7"),
+        ("[bold]cart[/red]", "[bold]cart[/red]"),
+        ("größe:東京", "größe:東京"),
+        ("a\x1b[2Jb\x9bc\u202e", r"a\x1b[2Jb\x9bc\u202e"),
+    ],
+)
+def test_text_is_neither_interpreted_nor_sent_to_the_terminal_as_a_command(capsys, wrap, text, shown):
+    make_console().print(wrap(text))
+    assert shown in capsys.readouterr().out
+
+
+def test_styles_of_the_program_still_reach_a_terminal(capsys, monkeypatch):
+    monkeypatch.setenv("FORCE_COLOR", "1")
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    make_console().print("down", style="red")
+    assert capsys.readouterr().out == "\x1b[31mdown\x1b[0m\n"
+
+
+def in_ascii_locale(*arguments, stdin=""):
+    environment = {name: value for name, value in os.environ.items() if name != "PYTHONIOENCODING"} | ASCII_LOCALE
+    command = [sys.executable, *arguments]
+    return subprocess.run(command, input=stdin.encode(), env=environment, cwd=PROJECT_FOLDER, capture_output=True, check=False)
+
+
+def test_json_is_complete_in_an_ascii_locale():
+    done = in_ascii_locale("scripts/plan.py", "-", "--json", stdin="topology: größe😀")
+    assert json.loads(done.stdout.decode("ascii"))["problems"][0]["value"] == "größe😀"
+
+
+def test_text_is_readable_in_an_ascii_locale():
+    done = in_ascii_locale("scripts/plan.py", "configs/sentinel.yaml")
+    assert (done.returncode, done.stderr) == (0, b"")
+    assert "\\" not in done.stdout.decode("ascii")
+
+
+def test_the_scripts_of_the_nodes_do_not_depend_on_the_locale():
+    code = "import json; from topologies.plan.config_files import shared_files; print(json.dumps(shared_files()))"
+    scripts = json.loads(in_ascii_locale("-c", code).stdout)
+    expected = {path.read_text(encoding="utf-8") for path in (PROJECT_FOLDER / "topologies" / "node").glob("*.sh")}
+    assert set(scripts.values()) == expected

@@ -1,0 +1,71 @@
+"""Terminal output of all commands. Keys, file names and logs are printed as they are, in any locale."""
+
+import codecs
+import io
+import json
+import os
+import re
+import sys
+from collections.abc import Iterable
+from typing import Any
+
+from rich.console import Console, ConsoleOptions, RenderableType
+from rich.segment import Segment
+from rich.text import Text
+
+WIDTH_WITHOUT_TERMINAL = 120
+_CONTROL = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]")
+"""Characters that a terminal would act on: escape sequences, and changes of the writing direction."""
+_ASCII = {"…": "...", "─": "-", "▶": ">", "·": "*", "●": "*", "○": "o", "◇": "+", "├": "+", "└": "+", "×": "x", "±": "+-"}
+_ASCII_FALLBACK = "topologies.ascii"
+
+
+class _Console(Console):
+    """A console that shows control characters as escapes, and leaves a broken pipe to `exit_code`."""
+
+    def render_str(self, text: str, **options: Any) -> Text:
+        return super().render_str(printable(text), **options)
+
+    def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
+        for segment in super().render(renderable, options):  # a `Text` does not pass through `render_str`
+            yield segment if segment.control else segment._replace(text=printable(segment.text))
+
+    def on_broken_pipe(self) -> None:
+        raise BrokenPipeError
+
+
+def make_console(*, stderr: bool = False) -> Console:
+    """A console that prints text as it is, and with wide lines for a pipe."""
+    console = _Console(stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=stderr)
+    if not console.is_terminal and "COLUMNS" not in os.environ:
+        console.width = WIDTH_WITHOUT_TERMINAL
+    return console
+
+
+def printable(text: str) -> str:
+    """The text with its control characters written as escapes, such as `\\x1b`."""
+    return _CONTROL.sub(lambda found: _escaped(found[0]), text)
+
+
+def print_json(data: Any) -> None:
+    """Print data for programs to stdout. JSON is UTF-8, so on any other stream it uses escapes."""
+    is_utf8 = codecs.lookup(sys.stdout.encoding or "utf-8").name == "utf-8"
+    sys.stdout.write(json.dumps(data, indent=2, ensure_ascii=not is_utf8) + "\n")
+
+
+def tolerate_any_locale() -> None:
+    """Make stdout and stderr write a substitute for a character that their encoding lacks, instead of raising."""
+    codecs.register_error(_ASCII_FALLBACK, _substitute)
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(errors=_ASCII_FALLBACK)
+
+
+def _substitute(error: UnicodeError) -> tuple[str, int]:
+    if not isinstance(error, UnicodeEncodeError):
+        raise error
+    return "".join(_ASCII.get(letter) or _escaped(letter) for letter in error.object[error.start : error.end]), error.end
+
+
+def _escaped(letter: str) -> str:
+    return letter.encode("unicode_escape").decode()
