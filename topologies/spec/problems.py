@@ -22,7 +22,7 @@ def show(value: object) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, str):
-        text = value if _PLAIN.fullmatch(value) or value == HIDDEN else '"' + value.encode("unicode_escape").decode() + '"'
+        text = value if _PLAIN.fullmatch(value) or value == HIDDEN else _quoted(value)
     elif isinstance(value, float):
         text = f"{value:g}"
     elif isinstance(value, dict):
@@ -32,6 +32,11 @@ def show(value: object) -> str:
     else:
         text = str(value)
     return text if len(text) <= LONGEST_VALUE else text[: LONGEST_VALUE - 1] + "…"
+
+
+def _quoted(text: str) -> str:
+    """In quotes, with escapes for what cannot be seen, such as a no-break space."""
+    return '"' + "".join(letter if letter.isprintable() else letter.encode("unicode_escape").decode() for letter in text) + '"'
 
 
 @dataclass(frozen=True)

@@ -22,6 +22,12 @@ _TAG = "tag:yaml.org,2002:"
 _BOOL = {"true": True, "false": False}
 _MERGE = "<<"
 EXTENSION = "x-"
+_PASTED = (
+    ("\t", "replace the tab in line {} with spaces"),
+    ("[\u00a0\u2007\u202f]", "replace the no-break space in line {} with a normal one"),
+    ("^```", "remove the Markdown fence in line {}"),
+    (r"^\s*[\w.-]+:\w+\s*$", "put a space after the colon in line {}"),
+)
 
 
 class _Loader(yaml.SafeLoader):
@@ -77,11 +83,21 @@ def _compose(text: str, source: str) -> yaml.Node | None:
         mark = error.problem_mark or error.context_mark
         place = f" in line {mark.line + 1}, column {mark.column + 1}" if mark else ""
         what = " ".join(part for part in (error.context, error.problem) if part)
-        raise InvalidInput(f"{source} is not YAML{place}: {what}; check indentation, colons and quotes there") from None
+        raise InvalidInput(f"{source} is not YAML{place}: {what}; {_remedy(text)}") from None
     except yaml.YAMLError as error:
         raise InvalidInput(f"{source} is not YAML: {' '.join(str(error).split())}; save it as plain UTF-8 text") from None
     except RecursionError:
         raise InvalidInput(f"{source} is nested too deeply for a spec; write it flat") from None
+
+
+def _remedy(text: str) -> str:
+    """What helps against a syntax error. Pasted text often has a cause that is hard to see, in a line before the error."""
+    for number, line in enumerate(text.splitlines(), start=1):
+        code = line.partition("#")[0]
+        for pattern, remedy in _PASTED:
+            if re.search(pattern, code):
+                return remedy.format(number)
+    return "check indentation, colons and quotes there"
 
 
 class _Reader:

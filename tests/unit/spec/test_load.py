@@ -250,6 +250,10 @@ def test_a_rule_says_nothing_about_a_field_whose_value_was_refused() -> None:
         ("- 1", "holds a list where a mapping is needed"),
         ("cluster", "holds a single value where a mapping is needed"),
         ("topology: cluster\n\tshards: 3", "is not YAML in line 2, column 1"),
+        ("topology: cluster\nmemory:\n\tmaxmemory: 1gb", "replace the tab in line 3 with spaces"),
+        ("topology:\u00a0cluster\nshards: 3", "replace the no-break space in line 1 with a normal one"),
+        ("topology:cluster\nshards: 3", "put a space after the colon in line 1"),
+        ("```yaml\ntopology: cluster\n```", "remove the Markdown fence in line 1"),
         ("topology: [", "is not YAML in line 1"),
         ("a: 1\n---\nb: 1", "is not YAML in line 2, column 1: expected a single document"),
         ("topology: \x00", "is not YAML: unacceptable character"),
@@ -342,6 +346,10 @@ def test_no_values_break_the_checks(data: dict[str, object]) -> None:
 @pytest.mark.parametrize(
     ("text", "sentence"),
     [
+        (
+            "restart: später\u00a0so",
+            'is "später\\xa0so", which is not possible here; use immediate, after-failover or never (line 2)',
+        ),
         ("backup: {time_zone: localtime}", "which is not a time zone; write for example UTC or Europe/Berlin (line 2)"),
         ("parameters: {proto-max-bulk-len: 1.5gb}", "is 1.5gb but must be a size; use for example 64mb (line 2)"),
         ("parameters: {active-defrag-ignore-bytes: 100 mb}", 'is "100 mb" but must be a size; use for example 64mb (line 2)'),
