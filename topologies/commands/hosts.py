@@ -27,8 +27,8 @@ from topologies.provision.bring_up import provide_client_image
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields_and_defaults import Spec
 from topologies.stack import stack_config
-from topologies.stack.lock import alone
-from topologies.stack.pulumi import UPDATE, load_access
+from topologies.stack.lock import UPDATE, alone
+from topologies.stack.pulumi import load_access
 
 app = new_app(help=__doc__)
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from topologies.errors import Busy
 from topologies.stack.other_project import project_folder
-from topologies.stack.ownership import backend_folder, backend_identity, backend_url, pulumi_home
+from topologies.stack.ownership import backend_folder, backend_url, pulumi_home, without_login
 from topologies.stack.pulumi_processes import locks_of, require_dead
 
 UPDATE = "update"
@@ -54,7 +54,7 @@ def lock_folder() -> Path:
     url = backend_url(project)
     if backend := backend_folder(url, project):
         return backend / ".pulumi" / LOCKS
-    return pulumi_home() / LOCKS / hashlib.sha256(backend_identity(url).encode()).hexdigest()[:12]
+    return pulumi_home() / LOCKS / hashlib.sha256(without_login(url).rstrip("/").encode()).hexdigest()[:12]
 
 
 @contextmanager

@@ -10,13 +10,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+import yaml
+
 from topologies.errors import InvalidInput, UsageError
 from topologies.paths import IS_CHECKOUT, PROJECT_FOLDER
 
 PROJECT = "REDIS_TOPOLOGIES_PROJECT"
 """Environment variable: the folder of the other Pulumi project."""
 PULUMI_STACK = "REDIS_TOPOLOGIES_PULUMI_STACK"
-"""Environment variable: its stack; by default the selected one."""
+"""Environment variable: its stack, as Pulumi takes it (`prod`, `acme/prod`). By default the selected one, which is noted here
+when it is first read."""
 OUTPUTS = "REDIS_TOPOLOGIES_OUTPUTS"
 """Environment variable: a file that `pulumi stack output --json --show-secrets` wrote."""
 
@@ -41,6 +44,12 @@ def project_folder(environment: Mapping[str, str] | None = None) -> Path:
 
 def has_project(folder: Path) -> bool:
     return any((folder / name).exists() for name in PROJECT_FILES)
+
+
+def project_name(folder: Path) -> str:
+    """The name in the Pulumi.yaml of a folder; empty without one."""
+    files = [folder / name for name in PROJECT_FILES if (folder / name).exists()]
+    return str((yaml.safe_load(files[0].read_text()) or {}).get("name", "")) if files else ""
 
 
 def is_meant() -> bool:

@@ -8,6 +8,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import socket
 from pathlib import Path
 
@@ -50,6 +51,11 @@ def _last_login() -> str | None:
     return str(found) if found else None
 
 
+def without_login(url: str) -> str:
+    """A backend's URL without user, password and options."""
+    return re.sub(r"//[^/]*@", "//", url.partition("?")[0], count=1)
+
+
 def local_backend(folder: Path) -> str:
     """The URL of a backend in a folder."""
     return f"{FILE_SCHEME}{folder}{WITHOUT_METADATA}"
@@ -63,7 +69,10 @@ def backend_folder(url: str, project: Path = Path()) -> Path | None:
 
 
 def owner_id(stack: str, url: str | None = None) -> str:
-    """12 hexadecimal digits for `stack` in a backend, by default the one that Pulumi uses here."""
+    """12 hexadecimal digits for `stack` in a backend, by default the one that Pulumi uses here.
+
+    In a remote backend this depends on how the URL is spelled, so it is only where an id comes from: see `recorded_owner.py`.
+    """
     text = f"{backend_identity((url or backend_url()).strip())}\n{stack}"
     return hashlib.sha256(text.encode()).hexdigest()[:OWNER_LENGTH]
 

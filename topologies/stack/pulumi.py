@@ -23,7 +23,7 @@ from topologies.stack.absent_hosts import absent_hosts, excluded, resources_on
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.lock import UPDATE as UPDATE  # noqa: PLC0414 - callers of `up` take it from here
 from topologies.stack.lock import alone, require_none
-from topologies.stack.ownership import WITHOUT_METADATA, backend_url
+from topologies.stack.ownership import WITHOUT_METADATA, backend_url, without_login
 from topologies.stack.pulumi_processes import locks_of, require_dead
 from topologies.stack.stack_config import PROJECT
 
@@ -37,6 +37,8 @@ Only for stacks that the state does not know yet: after a kill, what was created
 FEWER_COLLECTIONS = {"GOGC": "400"}
 """For Pulumi and its providers: with a hundred nodes, a tenth less processor time for 200 MB more memory."""
 NO_PULUMI = "pulumi is not on PATH; run `make setup`, then `source env.sh`"
+SELECTED = "(selected)"
+"""Stands in messages for the name of the stack that `pulumi stack select` has chosen."""
 
 _NOT_FOUND = 6
 _CANCELLED = 8
@@ -57,8 +59,29 @@ def query(arguments: Sequence[str], stack: str) -> str:
 
 
 def _pulumi_stack(stack: str) -> str:
-    """The name of a stack in Pulumi's backend: in another project, one may have several of ours."""
-    return str(other_stacks()[stack]["pulumi_stack"]) if other_project.is_meant() else stack
+    """The name under which Pulumi knows a stack: in another project, one Pulumi stack may have several of ours."""
+    if other_project.outputs_file():
+        raise Unreachable("saved outputs name no program that could change the stack; use --project in place of --outputs")
+    named = os.environ.get(other_project.PULUMI_STACK)
+    if other_project.is_meant():
+        return named or _pin_selected_stack()
+    if named not in (None, "", stack):
+        raise UsageError(f"--pulumi-stack {named} names a stack of your own program; add --project DIR, or leave it out")
+    return stack
+
+
+def _pin_selected_stack(state: Mapping[str, Any] | None = None) -> str:
+    """Note the selected stack in the environment, so that `pulumi stack select` cannot redirect a command that has begun.
+
+    Its exported `state` has the name, but not the organization, which only Pulumi Cloud has.
+    """
+    resources = ((state or {}).get("deployment") or {}).get("resources")
+    if resources and not backend_url(other_project.project_folder()).startswith("http"):
+        name = str(resources[0]["urn"].partition("::")[0].rpartition(":")[2])
+    else:
+        name = run(["stack", "--show-name", "--fully-qualify-stack-names"], SELECTED).strip()
+    os.environ[other_project.PULUMI_STACK] = name
+    return name
 
 
 @cache
@@ -79,8 +102,10 @@ def state_of_program(*options: str) -> dict[str, Any]:
     if not other_project.has_project(folder):
         raise UsageError(f"{folder} has no Pulumi.yaml; name the folder of your Pulumi program with --project, or use --outputs")
     selected = os.environ.get(other_project.PULUMI_STACK)
-    exported = run(["stack", "export", *options, *(["--stack", selected] if selected else [])], selected or "(selected)")
+    exported = run(["stack", "export", *options, *(["--stack", selected] if selected else [])], selected or SELECTED)
     state: dict[str, Any] = json.loads(exported)
+    if not selected:
+        _pin_selected_stack(state)
     return state
 
 
@@ -162,15 +187,14 @@ def up(
     With `refresh`, Pulumi first reads what exists, and creates again what is missing. What is on absent hosts is left out. For
     the other options see `run`.
     """
-    if other_project.outputs_file():
-        raise Unreachable("saved outputs name no program that could bring nodes back; use --project in place of --outputs")
     name = _pulumi_stack(stack) if environment is None else stack
     arguments = ["up", "--yes", "--skip-preview", "--json", *(["--refresh"] if refresh else []), "--stack", name]
     other_stacks.cache_clear()
     with alone(stack, UPDATE):
-        release_stale_locks(stack)
-        if environment is None and (hosts := absent_hosts()):
-            arguments += excluded(resources_on(export(stack)["deployment"]["resources"], hosts))
+        if environment is None:  # else it has a backend of its own
+            release_stale_locks(stack)
+            if hosts := absent_hosts():
+                arguments += excluded(resources_on(export(stack)["deployment"]["resources"], hosts))
         return changes(run(arguments, stack, environment=environment, seconds=seconds, inherited=inherited))
 
 
@@ -246,7 +270,7 @@ def run(
                 raise
             raise Unreachable(
                 f"`pulumi {arguments[0]}` of stack {stack} took longer than {seconds:g} s and was interrupted; "
-                f"is {backend_url()} reachable?"
+                f"is {_backend()} reachable?"
             ) from None
         if files:
             output, errors = (_whole_text(file) for file in files)
@@ -257,6 +281,11 @@ def run(
             raise ToolkitError(f"`pulumi {arguments[0]}` of stack {stack} failed: {reasons}")
         raise error_of(errors if errors.strip() else output, stack)
     return output
+
+
+def _backend() -> str:
+    """The URL of the backend for a message: without a login, which that of a database may have."""
+    return without_login(backend_url(other_project.project_folder()))
 
 
 def error_of(text: str, stack: str) -> ToolkitError:
@@ -274,8 +303,11 @@ def error_of(text: str, stack: str) -> ToolkitError:
         return Unreachable(
             f"Pulumi needs the passphrase of stack {stack}: run `source env.sh`, or set PULUMI_CONFIG_PASSPHRASE_FILE to its file"
         )
+    if "no stack named" in text and other_project.is_meant():
+        name = os.environ.get(other_project.PULUMI_STACK, stack)
+        return NoStack(f"there is no Pulumi stack {name} in {_backend()}; `pulumi stack ls` lists those of your program")
     if "no stack named" in text:
-        return NoStack(f"there is no stack {stack} in {backend_url()}; run `make up STACK={stack}`")
+        return NoStack(f"there is no stack {stack} in {_backend()}; run `make up STACK={stack}`")
     if "currently locked" in text or "Another update is currently in progress" in text:
         return Busy(f"another Pulumi process changes stack {stack}; wait until it has ended, then try again")
     return _backend_error(text, stack)
@@ -289,7 +321,7 @@ def _backend_error(text: str, stack: str) -> ToolkitError:
             f"{WITHOUT_METADATA}"
         )
     if "could not open bucket" in text or "connection refused" in text or "no such host" in text:
-        return Unreachable(f"the Pulumi backend {backend_url()} does not answer: {text}")
+        return Unreachable(f"the Pulumi backend {_backend()} does not answer: {text}")
     return ToolkitError(f"Pulumi failed on stack {stack}: {text or 'it gave no reason'}")
 
 
@@ -302,7 +334,7 @@ def run_in_terminal(arguments: Sequence[str], stack: str, variables: Mapping[str
     `variables` are added to the environment.
     """
     try:
-        return exit_code(run_visibly(["pulumi", *arguments, "--stack", stack], variables))
+        return exit_code(run_visibly(["pulumi", *arguments, "--stack", _pulumi_stack(stack)], variables))
     except FileNotFoundError:
         raise Unreachable(NO_PULUMI) from None
 

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from topologies.errors import Busy, InvalidInput
 from topologies.paths import PROJECT_FOLDER
+from topologies.stack import other_project
 from topologies.stack.ownership import backend_folder, backend_url
 from topologies.stack.stack_config import PROJECT
 
@@ -49,13 +50,21 @@ def parse_lock(path: Path, text: str) -> PulumiLock:
         raise InvalidInput(f"the lock file {path} is damaged; if no Pulumi runs, delete it") from None
 
 
+def _in_backend(stack: str) -> tuple[str, str]:
+    """The Pulumi project and the Pulumi stack that hold a stack of ours; empty where they are not known."""
+    if not other_project.is_meant():
+        return PROJECT, stack
+    return other_project.project_name(other_project.project_folder()), os.environ.get(other_project.PULUMI_STACK, "")
+
+
 def locks_of(stack: str) -> tuple[PulumiLock, ...]:
     """Pulumi's locks on a stack in a local backend. Only Pulumi itself sees those of other backends."""
-    backend = backend_folder(backend_url())
-    if backend is None:
+    folder = other_project.project_folder()
+    backend, (project, name) = backend_folder(backend_url(folder), folder), _in_backend(stack)
+    if backend is None or not project or not name:
         return ()
     found = []
-    for path in sorted((backend / ".pulumi" / "locks").glob(f"*/{PROJECT}/{stack}/*.json")):
+    for path in sorted((backend / ".pulumi" / "locks").glob(f"*/{project}/{name.rpartition('/')[2]}/*.json")):
         try:
             found.append(parse_lock(path, path.read_text()))
         except FileNotFoundError:  # released just now
@@ -69,7 +78,7 @@ def require_dead(stack: str, locks: Iterable[PulumiLock]) -> None:
         if lock.hostname != socket.gethostname():
             raise Busy(
                 f"a Pulumi on another machine changes stack {stack} ({lock}); wait until it has ended. If it was killed there, "
-                f"run `pulumi cancel --stack {stack}`"
+                f"run `pulumi cancel --stack {_in_backend(stack)[1]}`"
             )
         # The number may belong to another process by now.
         if process_name(lock.pid) == "pulumi":

@@ -163,6 +163,7 @@ def test_all_projects_of_a_remote_backend_share_their_locks(monkeypatch: pytest.
     monkeypatch.setenv(other_project.PROJECT, str(tmp_path / "clone"))
     with alone("shop", UPDATE):
         monkeypatch.setenv(other_project.PROJECT, str(tmp_path / "second-clone"))
+        monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://states/?profile=colleague")
         assert is_refused(RESTORE)
         monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://other-states")
         assert not is_refused(RESTORE)
