@@ -67,6 +67,7 @@ nav:
       - Compatibility: compatibility.md
       - Changelog: changelog.md
   - Work on it:
+      - Contributing: contributing.md
       - Architecture: architecture.md
       - Soak test: soak.md
       - Redis behaviour: redis-behaviour.md

@@ -16,6 +16,7 @@ PROJECT = DOCS.parent
 ROOT_PAGES = {
     PROJECT / "README.md": "index.md",
     PROJECT / "CHANGELOG.md": "changelog.md",
+    PROJECT / "CONTRIBUTING.md": "contributing.md",
     PROJECT / "SECURITY.md": "security.md",
 }
 """Pages outside docs/, with their names on the site."""
