@@ -92,6 +92,7 @@ def as_data(found: StackDigest, comparison: Comparison | None) -> dict[str, obje
             "differences": list(comparison.differences),
             "keys_compared": comparison.compared,
             "keys_left_out": comparison.left_out,
+            "fields_left_out": comparison.left_out_fields,
         }
     return data
 
@@ -121,5 +122,7 @@ def show(found: StackDigest, comparison: Comparison | None) -> None:
     words = "the same" if comparison.equal else "DIFFERENT" if comparison.certain else "different, but data changed meanwhile"
     left = f"; {comparison.left_out:,} left out because they may have expired" if comparison.left_out else ""
     console.print(f"{words}: {comparison.compared:,} keys compared{left}")
+    if comparison.left_out_fields:
+        console.print(f"{comparison.left_out_fields:,} fields of hashes left out because they may have expired")
     for line in comparison.differences:
         console.print(f"  {line}")

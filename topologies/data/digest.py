@@ -24,7 +24,7 @@ The digest is the sum of the hashes of all keys and such fields modulo 2^160. A 
 added, and a key that is on two shards counts twice, while XOR would cancel it out. Data sets that differ by accident have the
 same digest with probability 2^-160; somebody who chooses the data could make two that collide.
 
-Because keys expire, a digest is split into parts: keys without an expiry, and keys that expire before, between and after a few
+Because keys expire, a digest is split into parts: keys without an expiry, and keys that expire before, between and after some
 boundaries. Fields of hashes are split likewise; a hash in which all fields expire belongs to the part of the last one. Two
 digests with the same boundaries are compared without the parts that have begun to expire.
 """
@@ -42,8 +42,14 @@ RECORD_LENGTH = HEX_DIGITS + 1
 """A key's hash and the letter of its expiry, as digest.lua writes them; of a field that expires a small letter."""
 NEVER = "-"
 MOST_READINGS = 3
-HORIZONS_MS = tuple(1000 * s for s in (60, 600, 3600, 6 * 3600, 86400, 7 * 86400, 30 * 86400, 365 * 86400))
-"""Boundaries of a new digest, from its beginning on."""
+HORIZONS_MS = (
+    100, 250, 500,
+    *(1000 * seconds for seconds in (1, 2, 4, 8, 15, 30)),
+    *(60_000 * minutes for minutes in (1, 2, 5, 10, 20, 30)),
+    *(3_600_000 * hours for hours in (1, 2, 6, 12)),
+    *(86_400_000 * days for days in (1, 2, 7, 30, 90, 365)),
+)  # fmt: skip
+"""Boundaries of a new digest, from its beginning on: as many as there are letters, so that a comparison leaves out little."""
 
 
 def frame(data: bytes) -> bytes:
@@ -192,7 +198,10 @@ def boundaries_from(now_ms: int) -> tuple[int, ...]:
 
 @dataclass(frozen=True)
 class Comparison:
-    """The result of comparing two digests. `left_out` counts keys that may have expired meanwhile.
+    """The result of comparing two digests.
+
+    `left_out` and `left_out_fields` count the keys and fields of hashes that may have expired meanwhile. All of them are gone at
+    `left_out_until_ms` (Unix time), unless they are written again; None when that is not known.
 
     A difference proves nothing unless it is `certain`, because data changed while a digest was read.
     """
@@ -201,6 +210,8 @@ class Comparison:
     compared: int
     left_out: int
     certain: bool
+    left_out_fields: int = 0
+    left_out_until_ms: int | None = None
 
     @property
     def equal(self) -> bool:
@@ -231,7 +242,11 @@ def compare(first: Digest, second: Digest) -> Comparison:
     if first.libraries != second.libraries:
         differences.append(f"function libraries: {len(first.libraries)} and {len(second.libraries)}, not the same ones")
     certain = not first.changes and not second.changes and _same_definition(first, second)
-    return Comparison(tuple(differences), compared, first.all.keys - compared, certain)
+    skipped = [{letter: part for letter, part in side.parts.items() if letter not in names} for side in (first, second)]
+    keys = max(map(keys_in, skipped))
+    fields = max(add_parts(parts.values()).keys - keys_in(parts) for parts in skipped)
+    until_ms = next((boundary for boundary in first.boundaries_ms if boundary > latest), None)
+    return Comparison(tuple(differences), compared, keys, certain, fields, until_ms)
 
 
 def _same_definition(first: Digest, second: Digest) -> bool:

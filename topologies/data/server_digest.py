@@ -87,7 +87,10 @@ class _Body:
 
 
 class DigestReader:
-    """Reads the digest of one server through `ask`, whose connection nobody else may use meanwhile."""
+    """Reads the digest of one server through `ask`, whose connection nobody else may use meanwhile.
+
+    The connection may be in any database, and is left in database 0.
+    """
 
     def __init__(self, ask: Ask, boundaries_ms: tuple[int, ...], watch: Watch = lambda _: None, call_ms: int = CALL_MS) -> None:
         self._ask = ask
@@ -116,26 +119,28 @@ class DigestReader:
             opaque += odd
             for letter, part in found.items():
                 parts[letter] = parts.get(letter, Part()) + part
+        self._select(0)
         libraries = frozenset(self._libraries())
         changes = Counters.of(before).changes_until(Counters.of(self._info())) + self._unsettled
         return Digest(self._boundaries_ms, parts, libraries, opaque, changes, began, self._now_ms())
 
     def read_keys(self, keys: Mapping[int, Sequence[bytes]]) -> Digest:
-        """The digest of some keys, by database. Those that do not exist add nothing."""
+        """The digest of some keys, by database, and of the function libraries. Missing keys add nothing."""
         self._fields_expire = bool(_present(self._ask("COMMAND", "INFO", "HPEXPIRETIME")))
         began, parts, opaque = self._now_ms(), dict[str, Part](), 0
         for number, names in keys.items():
-            self._database = number
-            if number:
-                self._ask("SELECT", number)
+            self._select(number)
             for start in range(0, len(names), KEYS_PER_CALL):
                 _, *found = self._run("keys", *names[start : start + KEYS_PER_CALL])
                 opaque += self._add_found(found, parts)
-            if number:
-                self._ask("SELECT", 0)
-        return Digest(self._boundaries_ms, parts, opaque=opaque, began_ms=began, ended_ms=self._now_ms())
+        self._select(0)
+        return Digest(self._boundaries_ms, parts, frozenset(self._libraries()), opaque, began_ms=began, ended_ms=self._now_ms())
 
     # ---- the server -------------------------------------------------------------------------------------------------
+
+    def _select(self, database: int) -> None:
+        self._ask("SELECT", database)
+        self._database = database
 
     def _info(self) -> dict[str, str]:
         answer: bytes = self._ask("INFO")
@@ -173,19 +178,14 @@ class DigestReader:
 
     def _read_database(self, number: int) -> tuple[dict[str, Part], int]:
         """All keys of a database, and how many of them are opaque."""
-        self._database = number
+        self._select(number)
 
         def read() -> tuple[tuple[dict[str, Part], int], int]:
             parts: dict[str, Part] = {}
             opaque = self._scan(parts)
             return (parts, opaque), keys_in(parts)
 
-        if number:
-            self._ask("SELECT", number)
-        found = self._read_each_once(lambda: int(self._ask("DBSIZE")), read)
-        if number:
-            self._ask("SELECT", 0)
-        return found
+        return self._read_each_once(lambda: int(self._ask("DBSIZE")), read)
 
     def _read_each_once(self, size: Callable[[], int], read: Callable[[], tuple[T, int]]) -> T:
         """What `read` returns, together with the number of elements that it found.

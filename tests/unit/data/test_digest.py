@@ -89,7 +89,7 @@ def test_records_of_a_batch_are_summed_by_letter(records: list[tuple[int, str]])
 def digest(**parts: int) -> Digest:
     """A digest whose parts hold one key each."""
     named = {letter.replace("never", NEVER): Part(1, number) for letter, number in parts.items()}
-    return Digest(BOUNDARIES, named, began_ms=NOW_MS, ended_ms=NOW_MS + 1000)
+    return Digest(BOUNDARIES, named, began_ms=NOW_MS, ended_ms=NOW_MS + 10)
 
 
 @given(st.integers(1, 1 << 50))
@@ -135,6 +135,17 @@ def test_keys_that_may_have_expired_meanwhile_are_left_out() -> None:
     assert comparison.equal
     assert (comparison.compared, comparison.left_out) == (2, 2)
     assert not compare(before, replace(digest(never=1), ended_ms=BOUNDARIES[1])).equal
+
+
+def test_a_key_with_seconds_left_is_compared() -> None:
+    letter = letter_of(NOW_MS + 3000, BOUNDARIES)
+    assert not compare(digest(**{letter: 1}), replace(digest(), ended_ms=NOW_MS + 1000)).equal
+    assert letter_of(1 << 60, BOUNDARIES) <= "Z"
+
+
+def test_what_was_left_out_on_either_side_is_counted() -> None:
+    comparison = compare(digest(never=1), replace(digest(never=1, A=2, a=3, b=4), ended_ms=BOUNDARIES[0]))
+    assert (comparison.left_out, comparison.left_out_fields, comparison.left_out_until_ms) == (1, 2, BOUNDARIES[1])
 
 
 def test_fields_that_may_have_expired_meanwhile_are_left_out_and_the_hashes_that_had_them_are_compared() -> None:

@@ -39,6 +39,12 @@ class Server:
         return [b"", SUM, self.found, b"", 1, b"-1", -1]
 
 
+def test_a_database_is_selected_wherever_the_connection_was_left() -> None:
+    server, asked = Server(b"set", length=1, found=1), []
+    DigestReader(lambda *command: asked.append(command) or server(*command), BOUNDARIES).read()
+    assert asked.index(("SELECT", 0)) < asked.index(("DBSIZE",))
+
+
 def test_fields_that_expired_and_are_still_counted_do_not_keep_a_hash_from_being_read() -> None:
     server = Server(b"hash", length=5000, found=4990)
     found = DigestReader(server, BOUNDARIES).read()
