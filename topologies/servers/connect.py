@@ -11,7 +11,6 @@ from typing import Any
 import redis
 from redis.backoff import NoBackoff
 from redis.connection import Connection, SSLConnection
-from redis.driver_info import DriverInfo
 from redis.retry import Retry
 
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
@@ -20,12 +19,16 @@ _Connection: Any = Connection
 _SSLConnection: Any = SSLConnection
 """redis-py's connection classes carry no type hints."""
 
-DRIVER = DriverInfo()
-"""What redis-py tells each server about itself.
+# Options with which redis-py tells each server about itself, or does not. A client that neither logs in nor tells this takes
+# the session tickets of a TLS server for an unread answer.
+if redis.VERSION >= (7, 2):
+    from redis.driver_info import DriverInfo
 
-Made once: redis-py (8.1) reads its own version from a file for it, and would do so for each node of a cluster, which takes longer
-than all the rest. A client that neither logs in nor tells this takes the session tickets of a TLS server for an unread answer.
-"""
+    # Made once: redis-py reads its own version from a file for it, and would do so for each node of a cluster.
+    _WITH_NAME: dict[str, Any] = {"driver_info": DriverInfo()}
+    _WITHOUT_NAME: dict[str, Any] = {"driver_info": None}
+else:  # Celery's kombu 5.6 needs a redis-py below 6.5
+    _WITH_NAME, _WITHOUT_NAME = {}, {"lib_name": None, "lib_version": None}
 
 NO_CHECK_TIME = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the ssl module has no name for."""
@@ -74,7 +77,7 @@ def client_options(
         "password": password,
         "socket_connect_timeout": timeouts.connect_seconds,
         "socket_timeout": timeouts.command_seconds,
-        "driver_info": DRIVER,
+        **_WITH_NAME,
         **({"ssl": True, "ssl_ca_data": ca, "ssl_check_hostname": True} if ca else {}),
     }
     return options if retries is None else {**options, "retry": Retry(NoBackoff(), retries)}
@@ -102,7 +105,7 @@ def new_connection(address: tuple[str, int], username: str, password: str, timeo
     options = client_options(username, password, timeouts, 0, ca)
     text = {"decode_responses": True, "encoding_errors": "replace"} if decode else {}
     kind = _EncryptedConnection if options.pop("ssl", False) else _Connection
-    return kind(host=host, port=port, protocol=2, **{**options, "driver_info": None}, **text)
+    return kind(host=host, port=port, protocol=2, **{**options, **_WITHOUT_NAME}, **text)
 
 
 def open_socket(address: tuple[str, int], timeouts: Timeouts, ca: str = "") -> socket.socket:
