@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from tests.live.contents import contents, fill_all_types
 from tests.live.ledger import Load, lost, wait_until_durable
 from tests.live.movers import assert_whole
@@ -44,4 +46,5 @@ def test_a_new_shard_gets_its_slots_under_load_and_no_key_is_lost(stack):
     assert [len(cluster.slots_of(primary)) for primary in cluster.primaries] == [4096] * 4
     assert lost(access, load.ledger) == []
     after = contents(access)
-    assert {key: after.get(key) for key in before} == before
+    for key, (kind, value, expiry) in before.items():  # MIGRATE sends the time that is left, so an expiry moves a little
+        assert after.get(key) == (kind, value, pytest.approx(expiry, abs=HANG_SECONDS * 1000)), key
