@@ -1,6 +1,7 @@
 """The only place that creates a client of a Docker host."""
 
 import os
+import re
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -107,10 +108,7 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
                 f"cert.pem and key.pem, and is {os.environ.get('DOCKER_CERT_PATH') or 'not set'}"
             ) from None
         if "CERTIFICATE_VERIFY_FAILED" in str(error):
-            raise Unreachable(
-                f"the certificate of the Docker engine at {address} was not accepted: DOCKER_CERT_PATH must have the ca.pem that "
-                "signed it, and REQUESTS_CA_BUNDLE must not be set, because it takes the place of that file"
-            ) from None
+            raise Unreachable(_refused_certificate(address, str(error))) from None
         if "HTTPS server" in str(error):
             raise Unreachable(
                 f"the Docker engine at {address} wants a certificate: set DOCKER_TLS_VERIFY=1, and DOCKER_CERT_PATH to a folder "
@@ -122,6 +120,20 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
             f"no Docker engine answers at {address}; start it with `make setup`, or set DOCKER_HOST to one that runs "
             "(`docker context ls` shows yours)"
         ) from None
+
+
+def _refused_certificate(address: str, error: str) -> str:
+    """The message for a failed verification, with OpenSSL's reason. From Python 3.13 on, it checks RFC 5280 strictly."""
+    found = re.search(r"certificate verify failed: (.+?) \(_ssl\.c", error)
+    reason = found[1] if found else "no reason given"
+    if re.search(r"key identifier|key usage|basic constraints", reason, re.IGNORECASE):
+        remedy = "issue the certificates again with that extension, which Python 3.13 and later require"
+    else:
+        remedy = (
+            "DOCKER_CERT_PATH must have the ca.pem that signed it, and REQUESTS_CA_BUNDLE must not be set, because it takes the "
+            "place of that file"
+        )
+    return f"the certificate of the Docker engine at {address} was not accepted ({reason}): {remedy}"
 
 
 def docker_command(host: str) -> list[str]:
