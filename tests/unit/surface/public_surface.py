@@ -42,12 +42,14 @@ TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 DOCUMENTED_NAMES = {
     "topologies": ("Standalone", "Replication", "Sentinel", "Cluster"),
     "topologies.commands._command": ("JsonOption", "StackOption", "make_console", "print_json", "run"),
+    "topologies.data.snapshot_digest": ("digest_snapshot",),
     "topologies.drills.definition": ("find",),
     "topologies.drills.events": ("Fault", "Phase", "Start"),
     "topologies.drills.history": ("read_history",),
     "topologies.errors": ("ExitCode", "InvalidInput", "Unreachable"),
     "topologies.paths": ("CLIENT_DOCKERFILE",),
     "topologies.servers.application_client": ("application_client",),
+    "topologies.servers.cluster_client": ("MappedCluster",),
     "topologies.stack.pulumi": ("load_access",),
 }
 """What the docs and examples import, apart from the recipes."""
