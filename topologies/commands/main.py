@@ -5,11 +5,12 @@ A command is loaded when it runs, because most of them take long to import.
 
 import importlib
 from dataclasses import dataclass
-from typing import Any
+from typing import Annotated, Any
 
 import typer
 from typer.core import TyperCommand, TyperGroup
 
+from topologies import __version__
 from topologies.commands._command import as_command, run
 from topologies.package_commands import PROGRAM
 
@@ -22,33 +23,51 @@ class Listed:
     examples: tuple[str, ...]
 
 
-COMMANDS = {
-    "plan": Listed("Check a spec and show what it would create.", ("shop.yaml", "shop.yaml --set shards=5")),
-    "check": Listed("Check spec files, for a pre-commit hook.", ("redis/*.yaml",)),
-    "up": Listed("Bring a stack up.", ("--project ~/shop",)),
-    "down": Listed("Take a stack down; its data is kept.", ("--project ~/shop", "--project ~/shop --data delete")),
-    "status": Listed("Show every node as it is now, and a verdict.", ("--stack cluster", "--stack cache --project ~/shop")),
-    "verify": Listed("Check a running stack against what is declared.", ("--stack cluster",)),
-    "benchmark": Listed("Measure what a stack can do.", ("--stack cluster",)),
-    "console": Listed("Print the address of the live page.", ("--json",)),
-    "advise": Listed("Find out what to change in a running stack.", ("--stack cluster",)),
-    "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
-    "drift": Listed("Show what differs from the spec.", ("--stack cluster",)),
-    "cli": Listed("Open redis-cli or valkey-cli on a node.", ("--stack cluster", "--stack cluster INFO replication")),
-    "drill": Listed("Break a running stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")),
-    "switchover": Listed("Make a replica the primary.", ("--stack cluster --shard 2",)),
-    "rotate": Listed("Replace passwords and certificates while applications go on.", ("passwords --stack cluster --grace 1h",)),
-    "reshard": Listed("Move slots between shards.", ("--stack cluster --plan", "--stack cluster")),
-    "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
-    "recover": Listed("Repair what an interrupted Pulumi left.", ("--stack cluster",)),
-    "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
-    "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --from latest --replace",)),
-    "archive": Listed("Show and restore points in time.", ("ranges --stack cluster",)),
-    "migrate": Listed("Move in from a running Redis without downtime.", ("plan --from redis://10.0.0.5:6379 --to shop",)),
-    "replay": Listed("Load RDB files into a stack.", ("--help",)),
-    "digest": Listed("Compute a fingerprint of all data.", ("--stack cluster",)),
-    "metrics-config": Listed("Write the configuration of your own Prometheus.", ("--stack cluster",)),
+GROUPS = {
+    "Create": {
+        "plan": Listed("Check a spec and show what it would create.", ("shop.yaml", "shop.yaml --set shards=5")),
+        "check": Listed("Check spec files, for a pre-commit hook.", ("redis/*.yaml",)),
+        "up": Listed("Bring a stack up.", ("--project ~/shop",)),
+        "down": Listed("Take a stack down; its data is kept.", ("--project ~/shop", "--project ~/shop --data delete")),
+        "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
+    },
+    "Connect": {
+        "cli": Listed("Open redis-cli or valkey-cli on a node.", ("--stack cluster", "--stack cluster INFO replication")),
+    },
+    "Observe": {
+        "status": Listed("Show every node as it is now, and a verdict.", ("--stack cluster", "--stack cache --project ~/shop")),
+        "logs": Listed("Show the logs of the nodes.", ("--stack cluster", "node-1-1 --stack cluster --follow")),
+        "console": Listed("Print the address of the live page.", ("--json",)),
+        "drift": Listed("Show what differs from the spec.", ("--stack cluster",)),
+        "advise": Listed("Find out what to change in a running stack.", ("--stack cluster",)),
+        "metrics-config": Listed("Write the configuration of your own Prometheus.", ("--stack cluster",)),
+    },
+    "Operate": {
+        "switchover": Listed("Make a replica the primary.", ("--stack cluster --shard 2",)),
+        "reshard": Listed("Move slots between shards.", ("--stack cluster --plan", "--stack cluster")),
+        "rotate": Listed(
+            "Replace passwords and certificates while applications go on.", ("passwords --stack cluster --grace 1h",)
+        ),
+        "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
+        "recover": Listed("Repair what an interrupted Pulumi left.", ("--stack cluster",)),
+    },
+    "Back up and move data": {
+        "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
+        "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --from latest --replace",)),
+        "archive": Listed("Show and restore points in time.", ("ranges --stack cluster",)),
+        "migrate": Listed("Move in from a running Redis without downtime.", ("plan --from redis://10.0.0.5:6379 --to shop",)),
+        "replay": Listed("Load RDB files into a stack.", ("--help",)),
+        "digest": Listed("Compute a fingerprint of all data.", ("--stack cluster",)),
+    },
+    "Test": {
+        "verify": Listed("Check a running stack against what is declared.", ("--stack cluster",)),
+        "drill": Listed(
+            "Break a running stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")
+        ),
+        "benchmark": Listed("Measure what a stack can do.", ("--stack cluster",)),
+    },
 }
+COMMANDS = {name: listed for group in GROUPS.values() for name, listed in group.items()}
 
 
 class Commands(TyperGroup):
@@ -57,6 +76,12 @@ class Commands(TyperGroup):
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
         self.commands = {name: TyperCommand(name, help=listed.summary) for name, listed in COMMANDS.items()}
+
+    def format_commands(self, _ctx: Any, formatter: Any) -> None:
+        width = max(map(len, COMMANDS))
+        for title, group in GROUPS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), listed.summary) for name, listed in group.items()])
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         name, listed, rest = super().resolve_command(ctx, args)
@@ -81,8 +106,18 @@ app = typer.Typer(
 )
 
 
+def _print_version(is_wanted: bool) -> None:
+    if is_wanted:
+        print(PROGRAM, __version__)
+        raise typer.Exit
+
+
 @app.callback()
-def overview() -> None:
+def overview(
+    _version: Annotated[
+        bool, typer.Option("--version", help="Print the version.", callback=_print_version, is_eager=True)
+    ] = False,
+) -> None:
     """Redis topologies on Docker: created, operated, and proven by failure drills.
 
     In the folder of a Pulumi program that declares a topology, commands work on that; --project names another folder.

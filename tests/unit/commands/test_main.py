@@ -1,15 +1,17 @@
 """The command `redis-topologies`: its overview is true, its examples can be typed, its messages name its own commands."""
 
 import os
+import re
 import shlex
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
 
 from topologies.commands._command import exit_code, in_own_words
-from topologies.commands.main import COMMANDS, app, load
+from topologies.commands.main import COMMANDS, GROUPS, app, load
 from topologies.errors import ExitCode
 from topologies.package_commands import PROGRAM
 from topologies.paths import PROJECT_FOLDER
@@ -80,3 +82,16 @@ def test_a_program_is_brought_up_and_taken_down_as_a_whole(
     monkeypatch.setenv(other_project.PROJECT, "/srv/shop")
     assert exit_code(app, [task, "--stack", "cache"], PROGRAM) == ExitCode.USAGE
     assert "leave --stack cache out" in capsys.readouterr().err
+
+
+def test_the_version_is_that_of_the_package(capsys: pytest.CaptureFixture[str]) -> None:
+    declared = tomllib.loads((PROJECT_FOLDER / "pyproject.toml").read_text())["project"]["version"]
+    assert exit_code(app, ["--version"], PROGRAM) == ExitCode.OK
+    assert capsys.readouterr().out == f"{PROGRAM} {declared}\n"
+
+
+def test_the_overview_lists_each_command_below_its_group(capsys: pytest.CaptureFixture[str]) -> None:
+    assert exit_code(app, ["--help"], PROGRAM) == ExitCode.OK
+    sections = dict(part.split(":\n", 1) for part in capsys.readouterr().out.split("\n\n") if ":\n" in part)
+    for title, group in GROUPS.items():
+        assert re.findall(r"^  (\S+)", sections[title], re.MULTILINE) == list(group)
