@@ -5,11 +5,11 @@ import re
 import shlex
 import subprocess
 import sys
-import tomllib
 from pathlib import Path
 
 import pytest
 
+from topologies import __version__
 from topologies.commands._command import exit_code, in_own_words
 from topologies.commands.main import COMMANDS, GROUPS, app, load
 from topologies.errors import ExitCode
@@ -85,9 +85,8 @@ def test_a_program_is_brought_up_and_taken_down_as_a_whole(
 
 
 def test_the_version_is_that_of_the_package(capsys: pytest.CaptureFixture[str]) -> None:
-    declared = tomllib.loads((PROJECT_FOLDER / "pyproject.toml").read_text())["project"]["version"]
     assert exit_code(app, ["--version"], PROGRAM) == ExitCode.OK
-    assert capsys.readouterr().out == f"{PROGRAM} {declared}\n"
+    assert capsys.readouterr().out == f"{PROGRAM} {__version__}\n"
 
 
 def test_the_overview_lists_each_command_below_its_group(capsys: pytest.CaptureFixture[str]) -> None:
