@@ -11,12 +11,15 @@ from docker.models.containers import Container
 
 from topologies.hosts import owned_objects
 from topologies.hosts.engine_state import EngineState, FoundVolume, stack_of
+from topologies.plan.config_files import CONFIG, DATA
 from topologies.plan.nodes import LABEL_PREFIX, Plan
 
 VOLUME_READER = "volume-reader"
 """Purpose of the containers that this module creates."""
 VOLUMES_AT_ONCE = 8
 """Volumes that share such a container. Creating one takes long, but Docker mounts all of its volumes again for every file."""
+LEFT = "left the stack\n"
+"""In place of the identity; see `left_volumes.py`."""
 
 
 def read_file(client: docker.DockerClient, stack: str, volume: str, image: str, path: str) -> str | None:
@@ -44,10 +47,18 @@ def read_files(client: docker.DockerClient, stack: str, volumes: Sequence[str], 
     return found
 
 
-def _read(container: Container, path: str) -> str | None:
-    """A text file below /data of a container, which need not run."""
+def declared_maxmemory(client: docker.DockerClient, state: EngineState, plan: Plan) -> int | None:
+    """The maxmemory in the files of the last update; None when the stack has none on this engine."""
+    if all(container.name != plan.carrier for container in state.containers):
+        return None
+    text = _read(client.containers.get(plan.carrier), "data/declared.conf", CONFIG) or ""
+    return next((int(line.split()[1]) for line in text.splitlines() if line.startswith("maxmemory ")), None)
+
+
+def _read(container: Container, path: str, folder: str = DATA) -> str | None:
+    """A text file of a container, which need not run."""
     try:
-        chunks, _ = container.get_archive(f"/data/{path}")
+        chunks, _ = container.get_archive(f"{folder}/{path}")
     except NotFound:
         return None
     with tarfile.open(fileobj=io.BytesIO(b"".join(chunks))) as archive:
@@ -75,7 +86,7 @@ def with_unused_volumes(client: docker.DockerClient, state: EngineState, plan: P
 
     found = read_files(client, plan.stack, [volume.name for volume in state.volumes if is_unused(volume)], image, "identity")
     volumes = (
-        dataclasses.replace(volume, identity=_identity(found[volume.name])) if volume.name in found else volume
+        dataclasses.replace(volume, identity=parse_identity(found[volume.name])) if volume.name in found else volume
         for volume in state.volumes
     )
     return dataclasses.replace(state, volumes=tuple(volumes))
@@ -88,7 +99,7 @@ def with_existing_nodes(client: docker.DockerClient, state: EngineState, plan: P
     containers = {volume: client.containers.get(node.container) for volume, node in nodes.items()}
     primaries = frozenset(node.container for volume, node in nodes.items() if is_primary(containers[volume], plan.spec.topology))
     volumes = tuple(
-        dataclasses.replace(volume, identity=_identity(_read(containers[volume.name], "identity")))
+        dataclasses.replace(volume, identity=parse_identity(_read(containers[volume.name], "identity")))
         if volume.name in containers
         else volume
         for volume in state.volumes
@@ -96,8 +107,11 @@ def with_existing_nodes(client: docker.DockerClient, state: EngineState, plan: P
     return dataclasses.replace(state, volumes=volumes, primaries=primaries)
 
 
-def _identity(text: str | None) -> dict[str, str]:
-    """The key=value lines that the start script writes into a data volume; empty for a volume that was never used."""
+def parse_identity(text: str | None) -> dict[str, str]:
+    """The key=value lines that the start script writes into a data volume; empty for a volume that was never used.
+
+    So it is for one whose node has left.
+    """
     return dict(line.split("=", 1) for line in (text or "").splitlines() if "=" in line)
 
 

@@ -1,4 +1,52 @@
-# Data files that a server refuses to load.
+# Data files that a server must not load, and those that it refuses to load.
+
+# set_aside PATH…: into the folder `unused`, in place of what was set aside under the same name before.
+set_aside() {
+    for path in "$@"; do
+        [ -e "$path" ] || continue
+        mkdir -p "$DATA/unused" && rm -rf "${DATA:?}/unused/${path##*/}"
+        mv "$path" "$DATA/unused/" || die "cannot set $path aside"
+        say "${path##*/} is from earlier settings and must not be loaded: moved to $DATA/unused, where it may be deleted"
+    done
+}
+
+# The stack went on without the node that wrote this volume (topologies/hosts/left_volumes.py). The mark goes last.
+set_aside_files_of_former_node() {
+    grep -qx 'left the stack' "$DATA/identity" 2>/dev/null || return 0
+    set_aside "$DATA/appendonlydir" "$DATA/dump.rdb" "$DATA"/*.conf "$DATA/fenced" "$DATA/restored" "$DATA/start-anyway"
+    rm -f "$DATA/identity"
+}
+
+# save_points FILE: yes or no, by a configuration file; empty when it does not say.
+save_points() { sed -n -e 's/^save ""$/no/p' -e 's/^save [0-9].*/yes/p' "$1" 2>/dev/null | tail -n 1; }
+
+# yes when the declared settings keep data on disk in any form, else no.
+declared_persistence() {
+    if grep -qE '^(appendonly yes|save [0-9])' "$shared/declared.conf"; then echo yes; else echo no; fi
+}
+
+# For a node that ran without an append-only file: true when it wrote no snapshots either, because the spec said so. Where somebody has
+# switched them off by hand, or the node waits for its first append-only file, its snapshot is the best there is.
+ran_without_persistence() {
+    at_start=$(sed -n 's/^persistence=//p' "$DATA/identity" 2>/dev/null)
+    last=$(save_points "$DATA/server.conf")
+    [ "${last:-$at_start}" = no ] && { [ "$at_start" = no ] || [ "$(declared_persistence)" = no ]; }
+}
+
+# Files that the last run did not keep up to date would bring back old values and deleted keys. A restore has put its own there.
+set_aside_unused_files() {
+    [ ! -e "$DATA/restored" ] && [ ! -e "$DATA/fenced" ] || return 0
+    case $(last_append_only) in
+        no)
+            set_aside "$DATA/appendonlydir"
+            ! ran_without_persistence || set_aside "$DATA/dump.rdb"
+            ;;
+        yes) # without the log, a snapshot is all that is left
+            [ -e "$DATA/appendonlydir/appendonly.aof.manifest" ] && [ "$(save_points "$shared/declared.conf")" = no ] || return 0
+            set_aside "$DATA/dump.rdb"
+            ;;
+    esac
+}
 
 # After a power cut a log may end in zeros: the file system had noted that the file grew within its last block, but not yet with what
 # (ext4 does not order the two; data=ordered is about new blocks). No record ends in a zero byte, so nothing that was synced is in such

@@ -210,13 +210,17 @@ settle_role() {
     )"
 }
 
-# Writes to the volume which stack, node and engine its data belongs to, and the index of the stack's addresses, which the volume's labels
+# Writes to the volume which stack, node and engine its data belongs to, with which limits it starts, and the index of the stack's addresses, which the volume's labels
 # have only as it was at first (read by topologies/provision/).
 write_identity() {
     version=$("$(server_binary)" --version)
     version=${version#*v=}
     case $TOPOLOGY in cluster) databases=cluster-databases default=1 ;; *) databases=databases default=16 ;; esac
     databases=$(sed -n "s/^$databases //p" "$shared/declared.conf" | tail -n 1)
-    replace "$DATA/identity" "$(printf 'stack=%s\ntopology=%s\nnode=%s\nshards=%s\nengine=%s\nversion=%s\ndatabases=%s\nindex=%s' \
-        "$STACK" "$TOPOLOGY" "$NODE" "$SHARDS" "$ENGINE" "${version%% *}" "${databases:-$default}" "${INDEX:-}")"
+    replace "$DATA/identity" "$(
+        printf 'stack=%s\ntopology=%s\nnode=%s\nshards=%s\nengine=%s\nversion=%s\ndatabases=%s\nindex=%s\n' \
+            "$STACK" "$TOPOLOGY" "$NODE" "$SHARDS" "$ENGINE" "${version%% *}" "${databases:-$default}" "${INDEX:-}"
+        sed -n 's/^maxmemory /maxmemory=/p' "$shared/declared.conf"
+        printf 'persistence=%s\n' "$(declared_persistence)"
+    )"
 }

@@ -11,6 +11,8 @@ shared=${config%/*}/$KIND
 [ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"
 umask 077
 
+. "$scripts/data_files.sh"
+set_aside_files_of_former_node
 if [ "$KIND" = sentinel ]; then
     . "$scripts/sentinel.sh"
     write_sentinel_conf
@@ -18,8 +20,8 @@ if [ "$KIND" = sentinel ]; then
 else
     . "$scripts/role.sh"
     . "$scripts/confirm.sh"
-    . "$scripts/data_files.sh"
     . "$scripts/handover.sh"
+    set_aside_unused_files
     cut_zero_tail
     settle_role
     write_identity
@@ -50,7 +52,7 @@ while :; do
 done
 if [ -n "$stopping" ]; then
     say "stopped with status $status"
-    [ "$KIND" = sentinel ] || linger
+    [ "$KIND" = sentinel ] || { linger; set_aside_unused_files; }
 elif [ "$KIND" != sentinel ] && [ "$status" -eq 1 ]; then # how a server ends that cannot load its data
     set_aside_damaged_files
 fi
