@@ -9,6 +9,7 @@ import importlib
 import json
 import threading
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
@@ -49,17 +50,21 @@ class CredentialsProvider(ResourceProvider):
 
     Inputs: `users`, and `rotation` with the generation and the phase of users whose password was rotated. By the name of the
     `stack`, and by `docker_hosts` (on several hosts: where each node runs) it refuses changes that would leave the data behind;
-    by `agent_engine` (on several hosts: the Docker engine of the backup agent) it refuses a second agent.
+    by `agent_engine` (on several hosts: the Docker engine of the backup agent) it refuses a second agent. By the
+    `settings` of a checkout it refuses an update that would undo what another clone has deployed. A new resource goes on from
+    the `kept` (secret) outputs of the one that was destroyed.
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
         looks = {"docker_hosts": _moved, "stack": _renamed, "agent_engine": _agent_elsewhere} if _olds else {}
         reasons = {name: look(_olds, _news) for name, look in looks.items()}
+        # Without the name of the input, Pulumi does not print its value.
+        reasons[""] = _outdated(_olds, _news) if _olds and "settings" in _news else None
         return CheckResult(_news, [CheckFailure(name, reason) for name, reason in reasons.items() if reason])
 
     def create(self, props: dict[str, Any]) -> CreateResult:
         threading.Thread(target=_load_early, daemon=True).start()
-        return CreateResult(id_="credentials", outs=_credentials(props, {}))
+        return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
         from topologies.stack.password_generations import is_current  # noqa: PLC0415
@@ -81,6 +86,21 @@ def _credentials(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]
 
     rotation = props.get("rotation") or {}
     return {"users": props["users"], "rotation": rotation, **credentials(props["users"], rotation, known)}
+
+
+def _kept(props: dict[str, Any]) -> dict[str, Any]:
+    """Outputs from before the stack went down; see `stack/kept.py`."""
+    outputs: dict[str, Any] = json.loads(props.get("kept") or "{}")
+    return outputs
+
+
+def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
+    """Why the settings of this clone must not be deployed."""
+    from topologies.stack.deployed_settings import Deployed, of_credentials, refusal  # noqa: PLC0415
+    from topologies.stack.stack_tags import PulumiStack  # noqa: PLC0415
+
+    local = Deployed.model_validate_json(news["settings"]).values
+    return refusal(news["stack"], local, of_credentials(PulumiStack(news["stack"], Path.cwd()), olds))
 
 
 def _moved(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
@@ -118,7 +138,7 @@ class CertificatesProvider(ResourceProvider):
     def create(self, props: dict[str, Any]) -> CreateResult:
         from topologies.stack.node_certificates import renewed  # noqa: PLC0415
 
-        return CreateResult(id_="certificates", outs=renewed(props, {}))
+        return CreateResult(id_="certificates", outs=renewed(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
         from topologies.stack.node_certificates import has_changed  # noqa: PLC0415
@@ -169,14 +189,15 @@ class ConvergenceProvider(ResourceProvider):
     It runs when one of these inputs changes: `inventory`, `credentials` (secret), or `revisions` (node container ids and a
     digest of their files). `standing` describes what exists but is not planned: `leaving` nodes, the number of `shards` that the
     last update aimed for, temporary replicas (`surge`) and Docker hosts that do not answer (`absent`). A refresh stores
-    differences from the declared state as `drift`, and the next update corrects them.
+    differences from the declared state as `drift`, and the next update corrects them. It is deleted first, and then writes what
+    the stack keeps to the tags of its `pulumi_stack`.
     """
 
     def create(self, props: dict[str, Any]) -> CreateResult:
         return CreateResult(id_=f"converged-{props['inventory']['stack']}", outs=_converged({}, props))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        watched = ("inventory", "credentials", "revisions")
+        watched = ("inventory", "credentials", "revisions", "pulumi_stack")
         changed = any(_olds.get(name) != _news.get(name) for name in watched) or bool((_olds.get("standing") or {}).get("absent"))
         return DiffResult(changes=changed or bool(_olds.get("drift")) or _is_unfinished(_news) or _has_problems(_news))
 
@@ -186,7 +207,12 @@ class ConvergenceProvider(ResourceProvider):
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
         from topologies.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
         from topologies.stack.inventory import Inventory  # noqa: PLC0415
+        from topologies.stack.kept import keep  # noqa: PLC0415
+        from topologies.stack.stack_tags import PulumiStack  # noqa: PLC0415
 
+        home = PulumiStack(_props.get("pulumi_stack"), Path.cwd())
+        if home.name and home.is_callable:  # else the next `up` warns of its new passwords
+            keep(home, only=_props["inventory"]["stack"])
         remove_leftover_replicas(Inventory.model_validate(_props["inventory"]))
 
     def read(self, id_: str, props: dict[str, Any]) -> ReadResult:
@@ -386,6 +412,7 @@ def _access(props: dict[str, Any]) -> "Access":
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     from topologies.converge.scaling import reshape  # noqa: PLC0415
     from topologies.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
+    from topologies.hosts.left_volumes import mark_left_volumes  # noqa: PLC0415
     from topologies.stack.parent_process import end_with_parent  # noqa: PLC0415
 
     def report(line: str) -> None:
@@ -402,5 +429,6 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         change = with_temporary_replicas(access.inventory, change_of(olds, news), _surge(news.get("standing") or {}))
         result = reshape(access, change, report)
         remove_temporary_replicas(access.inventory, change.leaving, report)
+        mark_left_volumes(access.inventory)
     versions = sorted({node.info.version for node in result.observation.nodes if node.info})
     return {**news, **kept, "version": " ".join(versions)}

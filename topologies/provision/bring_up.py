@@ -1,6 +1,6 @@
 """Brings a stack up: its configuration, its images, repairs after an interrupted run, then `pulumi up`."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 import docker
 from docker.errors import APIError
@@ -24,9 +24,10 @@ from topologies.provision.recovery import (
     require_same_machines,
     stopped_containers,
 )
+from topologies.provision.removals import may_go_on
 from topologies.spec.fields_and_defaults import HostSpec, Spec
 from topologies.spec.majority_after_loss import survives_loss
-from topologies.stack import pulumi, stack_config
+from topologies.stack import deployed_settings, pulumi, stack_config
 from topologies.stack.absent_hosts import absent_hosts, leave_out
 from topologies.stack.lock import UPDATE, alone
 from topologies.stack.ownership import backend_folder, backend_url
@@ -43,10 +44,14 @@ def bring_up(stack: str, options: Sequence[str] = ()) -> int:
 
     Raises Busy while another process changes the stack.
     """
-    if stack_config.create(stack):
-        _report(f"created {stack_config.GENERATED}/{stack_config.file_name(stack)}")
     with alone(stack, UPDATE):
+        take_over_settings(stack, _report)
+        if stack_config.create(stack):
+            _report(f"created {stack_config.GENERATED}/{stack_config.file_name(stack)}")
         spec = stack_config.read_spec(stack, stack_config.settings(stack))
+        if not may_go_on(stack, spec, options):
+            _report("nothing was changed")
+            return ExitCode.INTERRUPTED
         if not spec.hosts:
             use_no_certificates()
         absent = _leave_out_silent_hosts(stack, spec)
@@ -77,6 +82,16 @@ def bring_up(stack: str, options: Sequence[str] = ()) -> int:
         if spec.monitoring is not None:
             _report(f"watch it on {page_directions()}")
     return code
+
+
+def take_over_settings(stack: str, report: Callable[[str], None]) -> None:
+    """Give this clone the settings that were deployed from another one, or that it has lost."""
+    try:
+        changes = deployed_settings.take_over(stack)
+    except pulumi.NoStack:
+        return
+    for line in deployed_settings.describe(changes):
+        report(f"taken over from the deployed stack: {line}")
 
 
 def _is_found_by_labels(spec: Spec, state: StackState) -> bool:

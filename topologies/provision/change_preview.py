@@ -18,7 +18,7 @@ from topologies.hosts.engine_state import EngineState
 from topologies.hosts.volume_files import any_image, read_file
 from topologies.plan import outputs
 from topologies.plan.config_files import CA_FILE
-from topologies.plan.nodes import Plan
+from topologies.plan.nodes import Plan, PlannedNode
 from topologies.provision.existing_nodes import ShapeChange, own_containers, present_endpoints
 from topologies.reshard.cost import Headroom
 from topologies.reshard.description import consequences, headline, move_lines
@@ -74,17 +74,32 @@ def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, re
     The convergence checks this too, but too late: the containers' limits change first, and the kernel kills what exceeds them.
     A node that restarts meanwhile has the new parameters already.
     """
+    declared = _declared(plan)
+    present, observation = _look_at_data_nodes(client, state, plan)
+    if observation is None:
+        return None
+    losses = (data_loss(observation, present, node.name) for node in present.nodes if node.container in replaced)
+    return memory_problem(observation, declared) or databases_problem(observation, declared) or next(filter(None, losses), None)
+
+
+def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[PlannedNode]:
+    """Data nodes for which `data_refusal` cannot speak: neither they nor a primary of their shard have the data in memory."""
+    present, observation = _look_at_data_nodes(client, state, plan)
+    loaded = [node for node in observation.nodes if node.info and not node.loading] if observation else []
+    served = {present.node(node.name).shard for node in loaded if node.is_primary}
+    return [node for node in plan.data_nodes if node.shard not in served and all(node.name != seen.name for seen in loaded)]
+
+
+def _look_at_data_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> tuple[Inventory, Observation | None]:
+    """The planned data nodes that exist, and what they say; None when they cannot be asked."""
     existing = {found.name for found in own_containers(plan, state)}
     declared = _declared(plan)
-    nodes = tuple(node for node in declared.data_nodes if node.container in existing)
-    present = declared.model_copy(update={"nodes": nodes})
-    access = _access(client, state, plan, present) if nodes else None
+    present = declared.model_copy(update={"nodes": tuple(node for node in declared.data_nodes if node.container in existing)})
+    access = _access(client, state, plan, present) if present.nodes else None
     if access is None:
-        return None
+        return present, None
     with Fleet(access) as fleet:
-        observation = look(fleet, present)
-    losses = (data_loss(observation, present, node.name) for node in nodes if node.container in replaced)
-    return memory_problem(observation, declared) or databases_problem(observation, declared) or next(filter(None, losses), None)
+        return present, look(fleet, present)
 
 
 def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> ChangePreview:

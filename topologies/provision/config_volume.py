@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import pulumi
@@ -12,7 +12,7 @@ from pulumi.dynamic import Resource
 from topologies.plan.config_files import CONFIG, files_on_host, shared_files
 from topologies.plan.nodes import Plan
 from topologies.providers import FilesProvider
-from topologies.provision.docker_hosts import HostResources, label_args
+from topologies.provision.docker_hosts import HostResources, delayed, label_args
 
 
 class Files(Resource, module="redis", name="Files"):
@@ -27,9 +27,14 @@ class Files(Resource, module="redis", name="Files"):
 
 
 def config_files(
-    plan: Plan, docker_host: str, host: HostResources, files: pulumi.Output[dict[str, str]], parent: pulumi.Resource
+    plan: Plan,
+    docker_host: str,
+    host: HostResources,
+    files: pulumi.Output[dict[str, str]],
+    parent: pulumi.Resource,
+    guards: Sequence[pulumi.Resource] = (),
 ) -> Files:
-    """The shared scripts, and those of `files` that the nodes on a Docker host need."""
+    """The shared scripts, and those of `files` that the nodes on a Docker host need. The carrier waits for `guards`."""
     complete: pulumi.Output[dict[str, str]] = pulumi.Output.secret(
         files.apply(lambda known: shared_files() | files_on_host(plan, docker_host, known))
     )
@@ -39,17 +44,19 @@ def config_files(
         "image": host.image.image_id,
         "files": complete,
         "digest": complete.apply(digest),
-        "carrier": _carrier(plan, docker_host, host, parent).id,
+        "carrier": _carrier(plan, docker_host, host, parent, guards).id,
     }
     engine = {"engine": plan.spec.hosts[docker_host].docker} if docker_host in plan.spec.hosts else {}
     return Files(plan.shared_resource_name("files", docker_host), {**props, **engine}, pulumi.ResourceOptions(parent=parent))
 
 
-def _carrier(plan: Plan, docker_host: str, host: HostResources, parent: pulumi.Resource) -> docker.Container:
+def _carrier(
+    plan: Plan, docker_host: str, host: HostResources, parent: pulumi.Resource, guards: Sequence[pulumi.Resource]
+) -> docker.Container:
     """A container that is never started. It holds the volume, and its labels tell the next `up` what this one was to reach."""
     return docker.Container(
         plan.shared_resource_name("carrier", docker_host),
-        name=plan.carrier,
+        name=delayed(guards, plan.carrier),
         image=host.image.image_id,
         entrypoints=["true"],
         start=False,

@@ -218,10 +218,8 @@ def _kept_data(plan: Plan, state: EngineState) -> Iterator[str]:
         and volume.identity
     )
     choices = f"change the spec to fit, or use another stack name, or delete the data: make down STACK={plan.stack} DATA=delete"
-    if not kept:
-        return
     is_up = any(found.labels.get(f"{LABEL_PREFIX}.shard", "0") != "0" for found in own_containers(plan, state))
-    misfits = [_unreadable, _of_more_databases] if is_up else [_of_another_shape, _unreadable, _of_more_databases]
+    misfits = [_unreadable, of_more_databases] if is_up else [_of_another_shape, _unreadable, of_more_databases]
     for reason in sorted({reason for volume in kept for misfit in misfits for reason in misfit(plan, volume)}):
         yield f"kept data of stack {plan.stack} does not fit: {reason}; {choices}"
     if orphans and not is_up:
@@ -240,7 +238,7 @@ def _of_another_shape(plan: Plan, volume: FoundVolume) -> Iterator[str]:
         yield f"it was written with {found.get('shards')} shards, the spec says {spec.shard_count}"
 
 
-def _of_more_databases(plan: Plan, volume: FoundVolume) -> Iterator[str]:
+def of_more_databases(plan: Plan, volume: FoundVolume) -> Iterator[str]:
     """A server with fewer databases would put keys of the others into the wrong one (topologies/converge/parameters.py)."""
     parameters = {"data": data_node_parameters(plan.spec)}
     found, declared = int(volume.identity.get("databases", 0)), database_limit(plan.spec.topology, parameters)
@@ -267,7 +265,7 @@ def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
     stopped = {container.name for container in state.containers if not container.running}
     for volume in known:
         if nodes[volume.name].container in stopped:
-            for reason in _of_more_databases(plan, volume):
+            for reason in of_more_databases(plan, volume):
                 yield (
                     f"{nodes[volume.name].name} is stopped, so it cannot say which of its databases hold keys: {reason}; "
                     f"start it first (docker start {nodes[volume.name].container})"

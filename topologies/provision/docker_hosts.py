@@ -1,6 +1,6 @@
 """What a stack has on each of its Docker hosts beside the nodes, and the network that connects them."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 import pulumi
@@ -18,6 +18,17 @@ def label_args(labels: Mapping[str, str]) -> list[docker.ContainerLabelArgs]:
 
 def volume_labels(labels: Mapping[str, str]) -> list[docker.VolumeLabelArgs]:
     return [docker.VolumeLabelArgs(label=name, value=value) for name, value in sorted(labels.items())]
+
+
+async def delayed(earlier: Sequence[pulumi.Resource], value: str) -> str:
+    """An input that delays its resource until `earlier` ones are as declared; when one of them fails, so does the resource.
+
+    Unlike `depends_on`, this leaves no trace in the state. The order differs from update to update: nodes that are new or down
+    come first. Pulumi would write the whole state again for each resource with other dependencies than before.
+    """
+    for resource in earlier:
+        await resource.urn.future()
+    return value
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ topologies/node/parameters/ find most of that without a server. This finds the r
 
 import contextlib
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import docker
 from docker.errors import APIError
@@ -47,7 +47,9 @@ def refusal(client: docker.DockerClient, plan: Plan) -> str | None:
 
     A server that neither starts nor ends within 15 s proves nothing, so it is accepted.
     """
-    with _server(client, plan) as container:
+    users = {f"user {name}": f"off {rules}" for name, rules in plan.spec.users.items()}
+    configuration = as_file({**data_node_parameters(plan.spec), **users, "dir": FOLDER, "logfile": ""})
+    with trial_container(client, plan, [SCRIPT, configuration]) as container:
         try:
             container.start()
         except APIError as error:
@@ -70,20 +72,23 @@ def refusal(client: docker.DockerClient, plan: Plan) -> str | None:
 
 
 @contextlib.contextmanager
-def _server(client: docker.DockerClient, plan: Plan) -> Iterator[Container]:
-    """A server without network, volume or password, limited like a node, and always removed."""
-    users = {f"user {name}": f"off {rules}" for name, rules in plan.spec.users.items()}
+def trial_container(
+    client: docker.DockerClient, plan: Plan, script: Sequence[str], volumes: dict[str, dict[str, str]] | None = None
+) -> Iterator[Container]:
+    """A container for a shell script with its arguments: without network or password, limited like a node, always removed."""
     container = client.containers.create(
         plan.image,
-        ["-c", SCRIPT, as_file({**data_node_parameters(plan.spec), **users, "dir": FOLDER, "logfile": ""})],
+        ["-c", *script],
         entrypoint=["sh"],
         user=plan.user,
         network_mode="none",
         tmpfs={FOLDER: "rw,size=64m"},
+        volumes=volumes,
         working_dir=FOLDER,
         read_only=True,
         cap_drop=["ALL"],
         mem_limit=plan.data_nodes[0].memory_limit_bytes,
+        memswap_limit=plan.data_nodes[0].memory_limit_bytes,
         ulimits=[Ulimit(name="nofile", soft=plan.spec.limits.files, hard=plan.spec.limits.files)],
         labels=owned_objects.labels(PARAMETER_TRIAL, plan.stack),
     )

@@ -6,6 +6,7 @@ import gc
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import islice
 from typing import TYPE_CHECKING
 
 import docker
@@ -20,7 +21,7 @@ from topologies.hosts.docker_client import address_of, clients_of, is_local
 from topologies.hosts.engine_state import EngineState, joined, read_state
 from topologies.hosts.host_network import has_address, listening
 from topologies.hosts.owned_objects import inherited_labels
-from topologies.hosts.volume_files import with_existing_nodes, with_unused_volumes
+from topologies.hosts.volume_files import declared_maxmemory, with_existing_nodes, with_unused_volumes
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.certificates import certified_names
@@ -31,9 +32,11 @@ from topologies.plan.shape import shape
 from topologies.provision import parameter_trial
 from topologies.provision.address_allocation import ALL_PORTS, allocate, with_planned
 from topologies.provision.conflicts import problems
+from topologies.provision.continuity import with_continuity
 from topologies.provision.existing_nodes import own_containers, present_endpoints, shape_change
 from topologies.provision.node_places import Placement, missing_hosts, placement, present_places, running_places
 from topologies.provision.official_images import with_available_image
+from topologies.provision.owner import lasting_owner
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
 from topologies.provision.topology import Topology, TopologyArgs
 from topologies.spec.checks import check
@@ -44,7 +47,7 @@ from topologies.stack import rotation_phases
 from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE, require_no_rival
-from topologies.stack.stack_config import PROJECT, owner_of, read_spec
+from topologies.stack.stack_config import OWNER_KEY, PROJECT, read_spec
 
 if TYPE_CHECKING:
     from topologies.provision.change_preview import ChangePreview
@@ -82,7 +85,7 @@ def run() -> None:
     gc.disable()  # the program lives for one update, and what it has made lives as long
     stack, settings = pulumi.get_stack(), _settings(pulumi.get_project())
     with problems_in_sentences():
-        args = prepare(stack, settings)
+        args = with_continuity(prepare(stack, settings), settings)
     topology = Topology(stack, args)
     pulumi.export("inventory", topology.inventory)
     pulumi.export("credentials", topology.credentials)
@@ -119,7 +122,9 @@ def _settings(project: str) -> dict[str, str]:
 
 def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
     """The plan of a stack by its configuration, and what exists of it; raises ToolkitError like `prepare_spec`."""
-    return prepare_spec(read_spec(stack, settings), Instance(stack, owner_of(stack, settings)))
+    spec = read_spec(stack, settings)
+    with lasting_owner(stack, stack, settings.get(OWNER_KEY)) as owner:
+        return prepare_spec(spec, Instance(stack, owner))
 
 
 def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
@@ -145,8 +150,8 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
             read_ca_folder(folder, certified_names(plan))
     pulumi.log.info(f"stack {stack}: {shape(spec)}; at most {format_bytes(plan.memory_total_bytes)} of memory")
     replaced = frozenset(name for one in states for name in replaced_containers(plan, one))
-    has_new_parameters = parameter_trial.has_changed(plan, state)
-    changing = bool(replaced) or has_new_parameters
+    former_limit = next(filter(None, (declared_maxmemory(engines[one.docker_host], one, plan) for one in states)), None)
+    changing = bool(replaced) or parameter_trial.has_changed(plan, state) or (former_limit or 0) > spec.memory.maxmemory
     if replaced and (away := plan.hosts_with_nodes(absent)):
         _refuse(
             stack,
@@ -159,14 +164,11 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     change = shape_change(plan, known)
     joining = joining_problem(change, state) if replaced else None
     _refuse(stack, (*problems(plan, *states, own=own), *([joining] if joining else [])))
-    refusal = None
-    if replaced or has_new_parameters or any(_lowers_memory(engines[one.docker_host], one, plan) for one in states):
-        from topologies.provision.change_preview import data_refusal  # noqa: PLC0415
-
-        refusal = data_refusal(client, state, plan, replaced)
-    if refusal is None and parameter_trial.is_due(plan, state):
-        refusal = parameter_trial.refusal(client, plan)
-    _refuse(stack, (refusal,) if refusal else ())
+    is_kept = any(volume.identity for volume in state.volumes)
+    if changing or is_kept or any(_lowers_memory(engines[one.docker_host], one, plan) for one in states):
+        _require_fitting_data(client, engines, states, plan, replaced, former_limit)
+    if parameter_trial.is_due(plan, state) and (refusal := parameter_trial.refusal(client, plan)):
+        _refuse(stack, (refusal,))
 
     order = replacement_order(plan, known)
     _announce_replacements(plan, order, replaced, placed.moved_from)
@@ -180,7 +182,26 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     leaving = (*change.leaving, *change.temporary)
     engine = this_engine() if spec.hosts and spec.backup.needs_agent else {}
     images, present = _images_as_planned(plan, states, engines), present_endpoints(plan, state)
-    return TopologyArgs(plan, order, leaving, change.shards, rotations, tuple(sorted(absent)), present, engine, images)
+    return TopologyArgs(plan, order, leaving, change.shards, rotations, tuple(sorted(absent)), present, engine, images, is_kept)
+
+
+def _require_fitting_data(
+    client: docker.DockerClient,
+    engines: Mapping[str, docker.DockerClient],
+    states: Sequence[EngineState],
+    plan: Plan,
+    replaced: Collection[str],
+    former_limit: int | None,
+) -> None:
+    """Raises Refused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
+    from topologies.provision import stored_data  # noqa: PLC0415
+    from topologies.provision.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
+
+    if refusal := data_refusal(client, joined(states), plan, replaced):
+        _refuse(plan.stack, (refusal,))
+    unseen = unseen_nodes(client, joined(states), plan)
+    for state in states:
+        _refuse(plan.stack, tuple(islice(stored_data.problems(engines[state.docker_host], state, plan, unseen, former_limit), 1)))
 
 
 def _check(spec: Spec, stack: str, memory_bytes: int) -> None:

@@ -1,8 +1,9 @@
 """Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
+import os
+import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from dataclasses import dataclass
 from itertools import product
 from typing import Any, Literal
 
@@ -20,12 +21,10 @@ from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.migration.release import give_up, require_complete_source
 from topologies.package_commands import PROGRAM
-from topologies.plan.nodes import LABEL_PREFIX
-from topologies.provision.bring_up import finish
+from topologies.provision.bring_up import finish, take_over_settings
+from topologies.provision.program_stacks import Created, created_by_program
 from topologies.provision.recovery import (
     CREDENTIALS_TYPE,
-    PROVIDER_TYPE,
-    VOLUME_TYPE,
     StackState,
     labels_of,
     open_engines,
@@ -34,15 +33,14 @@ from topologies.provision.recovery import (
     volumes_of,
 )
 from topologies.servers.node_connections import Fleet
-from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import pulumi, stack_config
+from topologies.stack import kept, other_project, pulumi, stack_config
 from topologies.stack.lock import UPDATE, alone
-from topologies.stack.other_project import COMPONENT_TYPE
+from topologies.stack.stack_tags import PulumiStack
 
 Data = Literal["keep", "delete"]
 NETWORK_TYPE = "docker:index/network:Network"
-HOST_PROVIDER_TYPE = f"{COMPONENT_TYPE}${PROVIDER_TYPE}"
-"""In the URNs of the providers for the hosts of a spec; a stack without `hosts` uses that of the program."""
+CONFIG_VOLUME_END = "-config"
+PREVIEW_ONLY = "--preview-only"
 LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
 """Types of resources that exist in the state alone."""
 
@@ -52,22 +50,25 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
 
     Raises Busy while another process changes the stack, UsageError when it cannot keep data that it is to keep.
     """
+    home = PulumiStack(stack)
     with alone(stack, UPDATE):
         if pulumi.exists(stack):
+            take_over_settings(stack, lambda line: print(f"down: {line}"))
             state = recover(stack, keeps_data=data == "keep")
             engines = open_engines(stack, state)
             if not state.engines:
                 use_no_certificates()
-            before = volumes_of(engines, stack)
+            before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
             require_complete_source(stack)
             if data == "keep":
                 _require_files(stack, f"make down STACK={stack} DATA=delete")
+                kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
             code = pulumi.run_in_terminal(["destroy", "--yes", *options], stack)
             if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.export(stack), engines, {stack: None}):
                 code = ExitCode.OK
-            if finish(code, "down", stack) != ExitCode.OK:
+            if finish(code, "down", stack) != ExitCode.OK or PREVIEW_ONLY in options:
                 return code
-            if data == "keep" and (gone := sorted({*before} - {*volumes_of(engines, stack)})):
+            if data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
                 print(f"down: deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
         else:
             _require_known(stack)
@@ -77,56 +78,46 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
             # A stack that was removed from the backend alone has left its containers and network.
             engines = open_engines(stack, StackState())
             remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
-        _handle_volumes(engines, stack, data)
+        _handle_volumes(engines, home, stack, data, f"make down STACK={stack} DATA=delete")
     return ExitCode.OK
-
-
-@dataclass(frozen=True)
-class Created:
-    """Owners by stack, and the engines that may have something of them: addresses, or LOCAL_HOST."""
-
-    owners: Mapping[str, str]
-    engines: Sequence[str]
-
-
-def created_in_state(exported: Mapping[str, Any]) -> Created:
-    """What a program has created, also by an update that failed: stacks are found by the labels of their volumes."""
-    owners, engines = {}, set()
-    for resource in (exported.get("deployment") or {}).get("resources") or ():
-        kind, inputs = resource.get("type"), resource.get("inputs") or {}
-        if kind == VOLUME_TYPE:
-            labels = {one["label"]: one["value"] for one in inputs.get("labels") or ()}
-            if stack := labels.get(f"{LABEL_PREFIX}.stack"):
-                owners[stack] = labels[f"{LABEL_PREFIX}.owner"]
-                if HOST_PROVIDER_TYPE not in resource.get("provider", ""):
-                    engines.add(LOCAL_HOST)
-        elif kind == PROVIDER_TYPE and HOST_PROVIDER_TYPE in resource["urn"]:
-            engines.add(inputs["host"])
-    return Created(owners, sorted(engines))
 
 
 def take_down_other_program(data: Data, options: Sequence[str] = ()) -> int:
     """The same for everything that the Pulumi program of another project has made."""
-    created = created_in_state(pulumi.state_of_program())
+    state = pulumi.state_of_program()
+    home = PulumiStack(os.environ.get(other_project.PULUMI_STACK))
+    created = created_by_program(home, state)
     with ExitStack() as locks:
         for stack in created.owners:
             locks.enter_context(alone(stack, UPDATE))
-        return _destroy_program(created, data, options)
+        return _destroy_program(home, created, data, options)
 
 
-def _destroy_program(created: Created, data: Data, options: Sequence[str]) -> int:
+def _destroy_program(home: PulumiStack, created: Created, data: Data, options: Sequence[str]) -> int:
     engines = [docker_client(address) for address in created.engines]
     for stack in created.owners:
         require_complete_source(stack)
         if data == "keep":
-            _require_files(stack, f"{PROGRAM} down --data delete")
+            _require_files(stack, _delete_command())
+    if data == "keep":
+        kept.keep(home)
     code = pulumi.run_in_other_project(["destroy", "--yes", *options])
     if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.state_of_program(), engines, created.owners):
         code = ExitCode.OK
-    if code == ExitCode.OK:
-        for stack, owner in created.owners.items():
-            _handle_volumes(engines, stack, data, owner)
+    if code != ExitCode.OK or PREVIEW_ONLY in options:
+        return code
+    for stack, owner in created.owners.items():
+        _handle_volumes(engines, home, stack, data, _delete_command(), owner)
+    if data == "delete" and not created.owners:
+        print("down: no data volume of this program was found")
     return code
+
+
+def _delete_command() -> str:
+    """The command that deletes the data of the same program and Pulumi stack."""
+    named = {"--project": os.environ.get(other_project.PROJECT), "--pulumi-stack": os.environ.get(other_project.PULUMI_STACK)}
+    options = (word for option, value in named.items() if value for word in (option, value))
+    return shlex.join((PROGRAM, "down", "--data", "delete", *options))
 
 
 def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
@@ -223,19 +214,18 @@ def _require_known(stack: str) -> None:
         raise InvalidInput(f"there is no stack {stack}; use one of: {', '.join(known) or 'none yet'}")
 
 
-def _handle_volumes(engines: Sequence[docker.DockerClient], stack: str, data: Data, owner: str | None = None) -> None:
-    """Delete the stack's volumes, or say which ones stay and how to delete them. Without any, end a migration into the stack."""
+def _handle_volumes(
+    engines: Sequence[docker.DockerClient], home: PulumiStack, stack: str, data: Data, delete: str, owner: str | None = None
+) -> None:
+    """Delete the stack's volumes, or say which ones stay, and that the command `delete` removes them.
+
+    Without any, end a migration into the stack.
+    """
     names = volumes_of(engines, stack, owner)
-    if not names:
-        _end_migration(stack)
-        return
-    if data == "keep" and owner is not None:
-        print(f"down: kept the volumes {', '.join(names)}; the next `pulumi up` uses them again")
-        print(f"down: to delete them: docker volume rm {' '.join(names)}")
-        return
-    if data == "keep":
-        print(f"down: kept the volumes {', '.join(names)}; the next `make up STACK={stack}` uses them again")
-        print(f"down: to delete them: make down STACK={stack} DATA=delete")
+    if names and data == "keep":
+        up = "pulumi up" if owner else f"make up STACK={stack}"
+        print(f"down: kept the volumes {', '.join(names)}; the next `{up}` uses them again")
+        print(f"down: to delete them: {delete}")
         return
     for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:
         try:
@@ -244,5 +234,8 @@ def _handle_volumes(engines: Sequence[docker.DockerClient], stack: str, data: Da
             continue
         except APIError as error:
             raise ToolkitError(f"the volume {name} cannot be deleted: {error.explanation or error}") from None
-    print(f"down: deleted the volumes {', '.join(names)}")
+    if names:
+        print(f"down: deleted the volumes {', '.join(names)}")
+    if data == "delete":
+        kept.forget(home, stack)
     _end_migration(stack)

@@ -32,12 +32,14 @@ from topologies.providers import (
     RestorationProvider,
 )
 from topologies.provision.config_volume import config_files, digest
-from topologies.provision.docker_hosts import HostResources, host_resources, stack_network
+from topologies.provision.docker_hosts import HostResources, delayed, host_resources, stack_network
 from topologies.provision.node_container import container_revision, data_volume, node_container
 from topologies.servers.tls_handshake import fingerprint
+from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
 from topologies.stack.other_project import COMPONENT_TYPE
 from topologies.stack.rotation_phases import NO_ROTATIONS, Rotations
+from topologies.stack.stack_config import note_base
 
 KEPT_FRAMES = 8
 """Pulumi's own for a resource, and the line that declares it."""
@@ -46,7 +48,8 @@ KEPT_FRAMES = 8
 class Credentials(Resource, module="redis", name="Credentials"):
     """Passwords of the stack's users. `logins` tells what may be known of them; stacks of earlier releases have none.
 
-    Everything else needs them. So this resource also refuses other names and Docker hosts, before anything is changed.
+    Everything else needs them. So this resource also refuses other names, other Docker hosts and outdated settings, before
+    anything is changed. `inputs` are the optional ones of `CredentialsProvider`.
     """
 
     passwords: pulumi.Output[dict[str, str]]
@@ -58,8 +61,7 @@ class Credentials(Resource, module="redis", name="Credentials"):
         stack: str,
         users: Sequence[str],
         rotation: Mapping[str, Any],
-        docker_hosts: Mapping[str, str],
-        agent_engine: Mapping[str, str],
+        inputs: Mapping[str, Any],
         opts: pulumi.ResourceOptions,
     ) -> None:
         props = {
@@ -70,8 +72,7 @@ class Credentials(Resource, module="redis", name="Credentials"):
             "valid": None,
             "logins": None,
         }
-        placed = {"docker_hosts": dict(docker_hosts), "agent_engine": dict(agent_engine)}
-        super().__init__(CredentialsProvider(), name, {**props, **{name: value for name, value in placed.items() if value}}, opts)
+        super().__init__(CredentialsProvider(), name, {**props, **{name: value for name, value in inputs.items() if value}}, opts)
 
 
 class Certificates(Resource, module="redis", name="Certificates"):
@@ -101,18 +102,7 @@ class Gate(Resource, module="redis", name="Gate"):
     def __init__(
         self, name: str, node: str, props: dict[str, Any], earlier: Sequence[pulumi.Resource], opts: pulumi.ResourceOptions
     ) -> None:
-        super().__init__(GateProvider(), name, {"node": _after(earlier, node), **props}, opts)
-
-
-async def _after(earlier: Sequence[pulumi.Resource], value: str) -> str:
-    """An input that delays its resource until `earlier` ones are as declared; when one of them fails, so does the resource.
-
-    Unlike `depends_on`, this leaves no trace in the state. The order differs from update to update: nodes that are new or down
-    come first. Pulumi would write the whole state again for each resource with other dependencies than before.
-    """
-    for resource in earlier:
-        await resource.urn.future()
-    return value
+        super().__init__(GateProvider(), name, {"node": delayed(earlier, node), **props}, opts)
 
 
 class Closing(Resource, module="redis", name="Closing"):
@@ -146,7 +136,9 @@ class TopologyArgs:
     not planned any more. `shards` is the number of shards that the last `up` aimed for. `rotations` are passwords and
     certificates that were or are being replaced. `absent` are Docker hosts that do not answer. `present` tells where nodes are
     reached until they are replaced, as far as that is not where they are planned (existing_nodes.py).
-    `agent_engine` is where the backup agent of a stack on several hosts runs.
+    `agent_engine` is where the backup agent of a stack on several hosts runs. `has_kept_data` says that volumes without a
+    container were used before. `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the
+    `kept_secrets` of that data.
     """
 
     plan: Plan
@@ -158,6 +150,15 @@ class TopologyArgs:
     present: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     agent_engine: Mapping[str, str] = field(default_factory=dict)
     images: Mapping[str, str] = field(default_factory=dict)
+    has_kept_data: bool = False
+    pulumi_stack: str = ""
+    settings: Deployed | None = None
+    kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+    def kept(self, *names: str) -> pulumi.Output[str] | None:
+        """Some of the kept secrets as an input; None without any."""
+        found = {name: self.kept_secrets[name] for name in names if name in self.kept_secrets}
+        return pulumi.Output.secret(json.dumps(found)) if found else None
 
     @property
     def absence(self) -> dict[str, list[str]]:
@@ -212,10 +213,16 @@ class Topology(pulumi.ComponentResource):
             plan.stack,
             user_names(plan.spec),
             args.rotations.for_passwords,
-            {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
-            args.agent_engine,
+            {
+                "docker_hosts": {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
+                "agent_engine": dict(args.agent_engine),
+                "settings": args.settings and args.settings.model_dump_json(),
+                "kept": args.kept("passwords", "valid", "logins"),
+            },
             pulumi.ResourceOptions(parent=self, additional_secret_outputs=["passwords", "valid"]),
         )
+        if (settings := args.settings) and not pulumi.runtime.is_dry_run():
+            credentials.id.apply(lambda _id: note_base(plan.stack, settings.values))  # the state has them from here on
         passwords, logins = credentials.passwords, credentials.logins
         hosts = host_resources(plan, args.absent, credentials, self)
         positions = {container: position for position, container in enumerate(args.existing, start=1)}
@@ -225,7 +232,7 @@ class Topology(pulumi.ComponentResource):
         )
         first = next(iter(hosts.values()))
         network = stack_network(plan, next(iter(hosts)), credentials, self)
-        ca, certificates = _certificates(plan, args.rotations, self)
+        ca, certificates = _certificates(args, self)
         # Derived from a secret, and public all the same.
         shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
         files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
@@ -233,7 +240,9 @@ class Topology(pulumi.ComponentResource):
         )
         of_agent, beside_nodes = _agent_files(plan, passwords, ca)
         all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
-        configurations = [config_files(plan, name, host, all_files, self) for name, host in hosts.items()]
+        # A carrier's labels tell the next update what this one was to reach, so a refused update must not replace it.
+        guards = [credentials] if args.existing else []
+        configurations = [config_files(plan, name, host, all_files, self, guards) for name, host in hosts.items()]
 
         volumes = {node.name: data_volume(plan, node, self, hosts[node.docker_host].provider) for node in nodes}
         before_nodes = [*configurations, *_closing(plan, args.existing, volumes, first.image.image_id, self)]
@@ -284,6 +293,7 @@ class Topology(pulumi.ComponentResource):
                     "surge": temporary,
                     **args.absence,
                 },
+                **({"pulumi_stack": args.pulumi_stack} if args.pulumi_stack else {}),
             },
             pulumi.ResourceOptions(parent=self, depends_on=containers),
         )
@@ -398,16 +408,19 @@ def _watch(
     Monitoring(plan.resource_name("monitoring"), plan.stack, pulumi.Output.secret(watched), opts)
 
 
-def _certificates(
-    plan: Plan, rotations: Rotations, parent: pulumi.Resource
-) -> tuple[pulumi.Output[str], pulumi.Output[dict[str, str]]]:
+def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.Output[str], pulumi.Output[dict[str, str]]]:
     """The trusted certificates, and each node's own with its private key; nothing without TLS."""
+    plan = args.plan
     if not plan.spec.tls.is_on:
         return pulumi.Output.from_input(""), pulumi.Output.from_input({})
     from topologies.stack.ca_folder import ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
 
     folder = ca_folder(plan.spec)
-    optional = {"ca_folder": str(folder) if folder else None, "rotation": rotations.for_certificates}
+    optional = {
+        "ca_folder": str(folder) if folder else None,
+        "rotation": args.rotations.for_certificates,
+        "kept": args.kept("authority", "authorities"),
+    }
     issued = Certificates(
         plan.resource_name("certificates"),
         {"stack": plan.stack, "names": certified_names(plan), **{name: value for name, value in optional.items() if value}},

@@ -1,6 +1,7 @@
 """What the program adds to a spec before Pulumi creates anything."""
 
 import json
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -29,7 +30,7 @@ def planned(monkeypatch: pytest.MonkeyPatch, stack: str, spec: Spec, *found: Eng
 
     states = {state.docker_host: state for state in found}
     monkeypatch.setattr(program, "read_spec", lambda *_: spec)
-    monkeypatch.setattr(program, "owner_of", lambda *_: "0123456789ab")
+    monkeypatch.setattr(program, "lasting_owner", lambda *_: nullcontext("0123456789ab"))
     monkeypatch.setattr(program, "clients_of", lambda hosts: {name: states[name] for name in hosts or [LOCAL_HOST]})
     monkeypatch.setattr(program, "read_state", lambda client, *_: client)
     monkeypatch.setattr(program, "replaced_containers", stop)

@@ -17,9 +17,10 @@ from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
 from topologies.provision import bring_up, recovery
 from topologies.provision import take_down as module
+from topologies.provision.program_stacks import Created, created_in_state
 from topologies.provision.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
-from topologies.provision.take_down import NETWORK_TYPE, Created, created_in_state, take_down
-from topologies.stack import pulumi, stack_config
+from topologies.provision.take_down import NETWORK_TYPE, take_down
+from topologies.stack import kept, pulumi, stack_config
 from topologies.stack.lock import RESTORE, alone
 from topologies.stack.other_project import COMPONENT_TYPE
 
@@ -31,6 +32,7 @@ class Engine:
         self.labels, self.done = labels, list[str]()
         self.given_up: dict[str, list[str]] = {}
         """What had been done when the migration into a stack was given up."""
+        self.forgotten: list[str] = []
         self.api = self
         container = SimpleNamespace(
             status="running",
@@ -83,6 +85,10 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setattr(recovery, "docker_client", lambda host: made if host == "local" else None)
     monkeypatch.setattr(pulumi, "exists", lambda _: False)
     monkeypatch.setattr(module, "require_complete_source", lambda _: None)
+    monkeypatch.setattr(module, "take_over_settings", lambda *_: None)
+    monkeypatch.setattr(kept, "keep", lambda _: None)
+    monkeypatch.setattr(kept, "read_records", lambda _: [])
+    monkeypatch.setattr(kept, "forget", lambda _, stack: made.forgotten.append(stack))
     monkeypatch.setattr(module, "give_up", lambda stack: made.given_up.update({stack: list(made.done)}))
     return made
 
@@ -111,11 +117,21 @@ def test_a_stack_with_the_only_complete_copy_is_not_taken_down(engine: Engine, m
 def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     engine.labels = labels_of("shop-ci-cache", "abc")
     monkeypatch.setattr(pulumi, "state_of_program", dict)
-    monkeypatch.setattr(module, "created_in_state", lambda _: Created({"shop-ci-cache": "abc"}, ["local"]))
+    record = kept.Kept(stack="shop-ci-cache", owner="abc", engines=("local",))  # it is down already
+    monkeypatch.setattr(kept, "read_records", lambda _: [record])
     monkeypatch.setattr(pulumi, "run_in_other_project", lambda _: ExitCode.OK)
     monkeypatch.setattr(module, "docker_client", lambda _: engine)
     assert module.take_down_other_program("delete") == ExitCode.OK
     assert engine.given_up == {"shop-ci-cache": ["remove volume"]}
+    assert engine.forgotten == ["shop-ci-cache"]
+
+
+def test_a_preview_deletes_no_kept_data(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pulumi, "exists", lambda _: True)
+    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: ExitCode.OK)
+    monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
+    assert take_down("cluster", "delete", ["--preview-only"]) == ExitCode.OK
+    assert (engine.done, engine.forgotten) == ([], [])
 
 
 def fail_to_destroy(engine: Engine, monkeypatch: pytest.MonkeyPatch, refusal: str, *left: str) -> None:

@@ -1,0 +1,32 @@
+"""What `up` asks about."""
+
+import sys
+from types import SimpleNamespace
+
+import pytest
+
+from tests.unit.observations import inventory_of
+from topologies.provision.removals import may_go_on, removals
+from topologies.spec.fields_and_defaults import Spec
+from topologies.stack import pulumi
+
+DEPLOYED = inventory_of("sentinel", replicas=2, users={"reports": "+get"})
+
+
+def test_nodes_and_users_that_the_spec_lacks_are_named():
+    lines = removals(DEPLOYED, Spec(topology="replication", replicas=1))
+    assert lines[0] == "nodes: node-3, sentinel-1, sentinel-2, sentinel-3"
+    assert "reports" in lines[1]
+    assert removals(DEPLOYED, Spec(topology="sentinel", replicas=3, users={"reports": "+set"})) == []
+
+
+@pytest.mark.parametrize(
+    ("is_terminal", "options", "answer", "expected"),
+    [(True, [], "y", True), (True, [], "", False), (True, ["--yes"], "n", True), (False, [], "n", True)],
+)
+def test_only_a_user_at_a_terminal_is_asked(is_terminal, options, answer, expected, monkeypatch):
+    monkeypatch.setattr(pulumi, "load_access", lambda _: SimpleNamespace(inventory=DEPLOYED))
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: is_terminal))
+    monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
+    monkeypatch.setattr("builtins.input", lambda _: answer)
+    assert may_go_on("shop", Spec(topology="standalone"), options) is expected

@@ -1,0 +1,66 @@
+"""What the Pulumi program takes from a stack's earlier life: the settings that it ran with, and the secrets of kept data."""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pulumi
+
+from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.provision.topology import TopologyArgs
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack import deployed_settings, kept, stack_config
+from topologies.stack.deployed_settings import SECRET, Deployed, Settings
+from topologies.stack.pulumi import NoStack
+from topologies.stack.stack_tags import PulumiStack
+
+
+def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> TopologyArgs:
+    """`args` with what a stack that is down has kept. `settings` are those of a checkout; a program declares its own.
+
+    Raises ToolkitError when the settings are outdated, or the kept secrets cannot be read.
+    """
+    stack = args.plan.stack
+    name = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
+    home = PulumiStack(name, Path.cwd())
+    is_down = not args.existing and (args.has_kept_data or settings is not None)
+    record = _record(home, stack) if is_down else None
+    args = replace(args, pulumi_stack=name)
+    if settings is not None:
+        values = {key: SECRET if _is_secret(key) else value for key, value in settings.items()}
+        if reason := deployed_settings.refusal(stack, values, deployed_settings.of_record(home, record)):
+            raise InvalidInput(reason)
+        if record and (record.engines == (LOCAL_HOST,)) == bool(args.plan.spec.hosts):
+            raise InvalidInput(
+                f"stack {stack} cannot change between one Docker engine and several hosts: it would start without the data that "
+                f"it has kept. Set `hosts` back, or leave that data behind: {kept.removal_command(stack)} --stack {stack}"
+            )
+        args = replace(args, settings=Deployed(values=values, file=stack_config.file_id(stack)))
+    return replace(args, kept_secrets=_secrets(home, stack, record)) if is_down and args.has_kept_data else args
+
+
+def _record(home: PulumiStack, stack: str) -> kept.Kept | None:
+    try:
+        return kept.read_record(home, stack) if home.is_callable else None
+    except NoStack:  # an inline program does not get the backend of its workspace
+        return None
+
+
+def _is_secret(key: str) -> bool:
+    return pulumi.runtime.config.is_config_secret(f"{pulumi.get_project()}:{key}")
+
+
+def _secrets(home: PulumiStack, stack: str, record: kept.Kept | None) -> dict[str, Any]:
+    if record is None:
+        pulumi.log.warn(
+            f"this Pulumi stack has no passwords for the kept data of stack {stack}, so it gets new ones, and with TLS a new "
+            "certificate authority; give applications the new output `connection`"
+        )
+        return {}
+    try:
+        return kept.decrypt(home, record)
+    except ToolkitError as error:
+        raise Unreachable(
+            f"the passwords of the kept data of stack {stack} cannot be decrypted: {error}. To go on with new passwords: "
+            f"{kept.removal_command(stack)} --stack {home.name}"
+        ) from None

@@ -1,0 +1,126 @@
+"""Keeps the settings of every clone in step with those that the stack was deployed with.
+
+The state has the deployed settings, and each clone's configuration file notes which ones it saw last: its base. What differs
+from the base in the file is an edit. What differs from it in the state was deployed from elsewhere, and the file has to take it
+over, or the next update would undo it.
+"""
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from pydantic import BaseModel
+
+from topologies.errors import InvalidInput
+from topologies.stack import kept, stack_config
+from topologies.stack.stack_config import PROJECT, SPEC_KEY
+from topologies.stack.stack_tags import PulumiStack
+
+SECRET = "[secret]"  # noqa: S105 - stands for the value of an encrypted setting
+HISTORY_ENTRIES = 200
+
+Settings = Mapping[str, str]
+Changes = dict[str, str | None]
+"""New values by name; None for a setting that is removed."""
+
+
+class Deployed(BaseModel, frozen=True):
+    """The settings of an update, and the `stack_config.file_id` of the file that they came from; empty when unknown."""
+
+    values: dict[str, str]
+    file: str = ""
+
+
+def missed_changes(base: Settings, local: Settings, deployed: Settings) -> Changes:
+    """What was deployed from elsewhere and is not in the `local` settings. A local edit of the same setting wins. Pure."""
+    names = sorted({*base, *deployed})
+    return {name: deployed.get(name) for name in names if local.get(name) == base.get(name) != deployed.get(name)}
+
+
+def base_of(stack: str, deployed: Deployed) -> Settings:
+    """The deployed settings that this clone saw last."""
+    if (noted := stack_config.noted_base(stack)) is not None:
+        return noted
+    # A program that rewrites the file drops the note. Earlier releases wrote none, and their files all name a spec.
+    local, own_id = stack_config.settings(stack), stack_config.file_id(stack)
+    if own_id and (own_id == deployed.file if deployed.file else SPEC_KEY in local):
+        return deployed.values
+    return dict(stack_config.template_settings(stack).items() & local.items())
+
+
+def refusal(stack: str, local: Settings, deployed: Deployed | None) -> str | None:
+    """Why an update with the `local` settings must not run; None when it may."""
+    changes = missed_changes(base_of(stack, deployed), local, deployed.values) if deployed else {}
+    if not changes:
+        return None
+    return (
+        f"stack {stack} was deployed with settings that {stack_config.GENERATED}/{stack_config.file_name(stack)} lacks "
+        f"({'; '.join(describe(changes))}), and this update would undo them; `make up STACK={stack}` takes them over"
+    )
+
+
+def describe(changes: Changes) -> Iterator[str]:
+    return (f"no {name}" if value is None else f"{name}: {value}" for name, value in changes.items())
+
+
+def of_credentials(home: PulumiStack, inputs: Mapping[str, Any]) -> Deployed | None:
+    """The deployed settings by the inputs of the resource `Credentials`. For earlier releases, Pulumi's history has them."""
+    if inputs.get("settings"):
+        return Deployed.model_validate_json(inputs["settings"])
+    updates = json.loads(home.run("stack", "history", "--json", "--page-size", str(HISTORY_ENTRIES)))
+    last = next((entry for entry in updates if entry["kind"] == "update" and entry.get("result") == "succeeded"), None)
+    return Deployed(values=_values(last["config"])) if last else None
+
+
+def of_record(home: PulumiStack, record: kept.Kept | None) -> Deployed | None:
+    """The settings with which a stack ran before it went down."""
+    return of_credentials(home, {"settings": record.settings}) if record else None
+
+
+def take_over(stack: str) -> Changes:
+    """Write what was deployed from elsewhere into this clone's configuration; returns that.
+
+    Raises NoStack, and InvalidInput when an encrypted setting is missing.
+    """
+    home = PulumiStack(stack)
+    exported = json.loads(home.run("stack", "export"))
+    deployed = _deployed(home, stack, exported)
+    if deployed is None:
+        return {}
+    stack_config.create(stack, needs_spec=False)
+    base = base_of(stack, deployed)
+    stack_config.note_base(stack, base)
+    stack_config.keep_key_service(stack, exported)
+    if base == deployed.values:
+        return {}
+    changes = missed_changes(base, _values(json.loads(home.run("config", "--json"))), deployed.values)
+    _apply(home, stack, changes)
+    stack_config.note_base(stack, deployed.values)
+    return changes
+
+
+def _deployed(home: PulumiStack, stack: str, exported: Mapping[str, Any]) -> Deployed | None:
+    for resource in (exported.get("deployment") or {}).get("resources") or ():
+        if resource["type"] == kept.CREDENTIALS_TYPE:
+            return of_credentials(home, resource.get("inputs") or {})
+    return of_record(home, kept.read_record(home, stack))
+
+
+def _values(config: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
+    """This project's settings in a configuration as Pulumi prints it."""
+    prefix = f"{PROJECT}:"
+    return {
+        key.removeprefix(prefix): SECRET if entry.get("secret") else entry.get("value", "")
+        for key, entry in config.items()
+        if key.startswith(prefix)
+    }
+
+
+def _apply(home: PulumiStack, stack: str, changes: Changes) -> None:
+    if secrets := [name for name, value in changes.items() if value == SECRET]:
+        commands = "; ".join(f"pulumi config set --secret {name} --stack {stack}" for name in secrets)
+        raise InvalidInput(f"stack {stack} was deployed with encrypted settings that this clone lacks; set them: {commands}")
+    if values := [f"--plaintext={PROJECT}:{name}={value}" for name, value in changes.items() if value is not None]:
+        home.run("config", "set-all", *values)
+    if removed := [f"{PROJECT}:{name}" for name, value in changes.items() if value is None]:
+        home.run("config", "rm-all", *removed)
