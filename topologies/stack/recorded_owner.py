@@ -7,7 +7,6 @@ local backend has a file for this purpose, see `ownership.py`.
 
 import hashlib
 import json
-import os
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -17,9 +16,10 @@ from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
 from topologies.paths import PROJECT_FOLDER
-from topologies.stack import other_project, pulumi
+from topologies.stack.kept import read_record
 from topologies.stack.ownership import backend_folder, backend_url, owner_id
 from topologies.stack.stack_config import OWNER_KEY, PROJECT, settings
+from topologies.stack.stack_tags import PulumiStack
 
 LABELLED_TYPES = ("docker:index/container:Container", "docker:index/network:Network")
 """Not volumes: one that was adopted keeps the label of its former owner."""
@@ -40,25 +40,29 @@ class OwnerRecord:
         """The name of a tag has at most 40 characters."""
         return f"{PROJECT}-owner:{hashlib.sha256(self.stack.encode()).hexdigest()[:12]}"
 
+    @property
+    def _home(self) -> PulumiStack:
+        return PulumiStack(self.pulumi_stack, self.folder)
+
     def read(self) -> str | None:
-        """The id in the tag, else the one that the stack is deployed with; None for a stack that has neither."""
-        return self._tags().get(self.tag) or owner_in_state(json.loads(self._run("stack", "export")), self.stack)
+        """The id in the tag. A stack of an earlier release has it in its state, or while it is down in what it has kept."""
+        tags = self._tags()
+        owner = tags.get(self.tag) or owner_in_state(json.loads(self._home.run("stack", "export")), self.stack)
+        if owner is None and tags and (kept := read_record(self._home, self.stack)):
+            return kept.owner
+        return owner
 
     def write(self, owner: str) -> None:
         if self._tags().get(self.tag) != owner:
-            self._run("stack", "tag", "set", self.tag, owner)
+            self._home.run("stack", "tag", "set", self.tag, owner)
 
     def _tags(self) -> dict[str, str]:
         try:
-            return json.loads(self._run("stack", "tag", "ls", "--json")) or {}
+            return json.loads(self._home.run("stack", "tag", "ls", "--json")) or {}
         except ToolkitError as error:
             if NO_TAGS in str(error):
                 return {}
             raise
-
-    def _run(self, *arguments: str) -> str:
-        environment = {**os.environ, other_project.PROJECT: str(self.folder)}
-        return pulumi.run([*arguments, "--stack", self.pulumi_stack], self.stack, environment=environment)
 
 
 def owner_in_state(exported: Mapping[str, Any], stack: str) -> str | None:
