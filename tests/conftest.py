@@ -60,6 +60,20 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items[:] = [item for item in items if item not in set(full_only)]
 
 
+@pytest.fixture(scope="session")
+def dead_socket(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    path = tmp_path_factory.mktemp("engine") / "docker.sock"
+    path.touch()
+    return path
+
+
+@pytest.fixture(autouse=True)
+def no_engine_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, dead_socket: Path) -> None:
+    """Other tests find an engine that does not answer, whatever this machine has."""
+    if not is_live(request.node):
+        monkeypatch.setenv("DOCKER_HOST", f"unix://{dead_socket}")
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """A test of time limits is alone on the machine, also while its stack is created and removed."""

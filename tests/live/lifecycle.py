@@ -220,7 +220,7 @@ class Lifecycle:
 
     # ---- down and up again ----------------------------------------------------------------------------------------------
 
-    def test_destroy_keeps_the_data_and_the_next_up_adopts_it_with_new_passwords(
+    def test_destroy_keeps_the_data_and_the_next_up_adopts_it_with_its_passwords(
         self, stack: Stack, access: Access, figure: Callable[[str], None]
     ) -> None:
         ledger = fill(access, "before-destroy", KEYS)
@@ -232,7 +232,7 @@ class Lifecycle:
         came = stack.up().ok()
         renewed = stack.access()
         stack.wait_healthy(renewed, UP_SECONDS)
-        assert renewed.credentials.password("app") != access.credentials.password("app")
+        assert renewed.credentials == access.credentials
         assert lost(renewed, ledger) == []
         figure(f"pulumi destroy {gone.seconds:.1f} s, up on kept volumes {came.seconds:.1f} s, {KEYS} keys intact")
 

@@ -4,11 +4,12 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
-settings.register_profile("shared machine", deadline=None)
+settings.register_profile("shared machine", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("shared machine")
-# A busy machine is no failure: how long one example takes says nothing about what is tested.
+# A busy machine is no failure: how long one example takes says nothing about what is tested. Every run tries the same examples;
+# `pytest --hypothesis-profile default` tries others.
 
 GOLDEN = Path(__file__).resolve().parent / "golden"
 

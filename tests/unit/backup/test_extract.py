@@ -65,6 +65,7 @@ def engine(monkeypatch: pytest.MonkeyPatch) -> Engine:
     found = Engine()
     monkeypatch.setattr(extract, "docker_client", lambda _host: found)
     monkeypatch.setattr(extract, "FREE_SECONDS", 0.0)
+    monkeypatch.setattr(owned_objects, "REMOVAL_SECONDS", 0.0)
     return found
 
 

@@ -13,7 +13,7 @@ from topologies.drills.load import processes
 from topologies.drills.load.launcher import LoadFailed
 from topologies.drills.load.load_plan import Load
 from topologies.drills.load.processes import LoadRequest, start_load
-from topologies.hosts import owned_objects
+from topologies.hosts import owned_objects, stack_engines
 from topologies.stack.inventory import Access, Credentials
 
 
@@ -36,6 +36,7 @@ def running(monkeypatch: pytest.MonkeyPatch) -> list[FakeProcess]:
     monkeypatch.setattr(processes, "start_process", lambda *_: FakeProcess())
     monkeypatch.setattr(owned_objects, "remove_own", lambda *_: [])
     monkeypatch.setattr(StackContainers, "client", SimpleNamespace())
+    monkeypatch.setattr(stack_engines, "docker_client", lambda *_: SimpleNamespace())
     return FakeProcess.running
 
 
