@@ -35,7 +35,7 @@ images: ## Build node images: ENGINE=redis-8.0, valkey-9.1, ... or all (default)
 plan: ## What a spec would create, without touching Docker: SPEC=configs/x.yaml or STACK=
 	@bash toolchain/steps/python.sh >&2; $(ENV); python scripts/plan.py "$${SPEC:-configs/$$STACK.yaml}" $$ARGS
 
-up: ## Set up, then pulumi up: STACK=
+up: ## Set up, then pulumi up; at a terminal it asks before it removes nodes or users: STACK= [ARGS=--yes]
 	@$(SETUP) none; $(ENV); python scripts/up.py --stack "$$STACK" $$ARGS
 
 down: ## pulumi destroy; data volumes are kept unless DATA=delete: STACK=

@@ -98,6 +98,7 @@ def test_sentinels_restart_for_other_authorities_also_when_these_came_while_a_ho
 
     monkeypatch.setattr(without_hosts, "converge_without", lambda *_: found)
     monkeypatch.setattr(scaling, "reshape", reshape)
+    monkeypatch.setattr("topologies.hosts.left_volumes.mark_left_volumes", lambda *_: None)
     monkeypatch.setattr(parent_process, "end_with_parent", lambda: None)
     provider, state = ConvergenceProvider(), dict[str, Any]()
     for ca, absent, restarts in (
