@@ -3,7 +3,6 @@
 import hashlib
 import re
 from collections.abc import Mapping
-from pathlib import Path
 from typing import Any, Unpack
 
 import pulumi
@@ -12,11 +11,12 @@ import pulumi_docker as docker
 from topologies.errors import InvalidInput
 from topologies.package_commands import errors_with_package_commands
 from topologies.plan.nodes import Plan
+from topologies.provision.continuity import with_continuity
+from topologies.provision.owner import lasting_owner
 from topologies.provision.program import Instance, prepare_spec, problems_in_sentences, require_this_engine
 from topologies.provision.topology import Topology
 from topologies.spec.arguments import ClusterTopologyArgs, ReplicationTopologyArgs, SentinelTopologyArgs, StandaloneTopologyArgs
 from topologies.spec.load import spec_from_data
-from topologies.stack.ownership import backend_url, owner_id
 
 LONGEST_NAME = 40
 DIGEST_LENGTH = 6
@@ -36,10 +36,9 @@ class _Declared(Topology):
             self.stack = stack_name(project, pulumi_stack, name)
             data = {"topology": topology, **plain(name, fields)}
             spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack)
-            url = backend_url(Path(pulumi.get_root_directory() or "."))
-            owner = owner_id(f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}", url)
             others = tuple(plan for stack, plan in _declared.items() if stack != self.stack)
-            args = prepare_spec(spec, Instance(self.stack, owner, f"{name}-", others))
+            with lasting_owner(self.stack, f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}") as owner:
+                args = with_continuity(prepare_spec(spec, Instance(self.stack, owner, f"{name}-", others)))
         _declared[self.stack] = args.plan
         super().__init__(name, args, opts)
         provider = None if spec.hosts else self.get_provider("docker:index/container:Container")
