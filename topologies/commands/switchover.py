@@ -1,13 +1,21 @@
 """Makes a replica the primary of its shard, planned and without loss; --takeover when the primary is gone."""
 
+from collections.abc import Callable
 from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.errors import ExitCode
+from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
+from topologies.converge.hand_back import sole_primary
+from topologies.errors import ExitCode, ToolkitError
+from topologies.health.observation import observe
+from topologies.provision.publishing import publish_primary
+from topologies.servers.node_connections import endpoint
+from topologies.stack import other_project
+from topologies.stack.inventory import Access
+from topologies.stack.lock import SWITCHOVER, alone
 from topologies.stack.pulumi import load_access
-from topologies.switchover import switchover
+from topologies.switchover import Switched, switchover
 
 
 def main(
@@ -21,12 +29,42 @@ def main(
 ) -> int:
     """Make a replica the primary of its shard and wait until ROLE on both sides confirms it."""
     console = make_console(stderr=True)
-    done = switchover(load_access(stack), shard, to, takeover, report=console.print)
+    with alone(stack, SWITCHOVER):
+        access = load_access(stack)
+        done = _unpublished(access, to) or switchover(access, shard, to, takeover, report=console.print)
+        is_published = _publish(access, done.new, lambda line: console.print(in_own_words(line)))
     if as_json:
         print_json({"shard": done.shard, "old": done.old, "new": done.new, "took_seconds": round(done.took_seconds, 3)})
     else:
         make_console().print(f"{done.new} is primary of shard {done.shard} after {done.took_seconds:.3f} s")
     if to in (None, done.new):
-        return ExitCode.OK
+        return ExitCode.OK if is_published else ExitCode.MISSED
     console.print(f"the sentinels have promoted {done.new} instead of {to}; run the command again to change that")
     return ExitCode.MISSED
+
+
+def _unpublished(access: Access, to: str | None) -> Switched | None:
+    """A change of primary to `to` that has happened already, and of which the stack's URL does not know."""
+    published = access.inventory.published_primary
+    if to is None or published in (None, to) or sole_primary(observe(access)) != to:
+        return None
+    return Switched(1, published, to, 0.0)
+
+
+def _publish(access: Access, name: str, report: Callable[[str], None]) -> bool:
+    """Let the URL of a plain replication lead to the node `name`; returns False when that failed."""
+    inventory = access.inventory
+    if inventory.published_primary is None:
+        return True
+    node, again = inventory.node(name), f"`scripts/switchover.py --stack {inventory.stack} --to {name}`"
+    report(f"applications reach the primary at {':'.join(map(str, endpoint(node)))} on the host, {node.address} in the network")
+    if other_project.outputs_file():
+        report(f"saved outputs cannot publish that: run {again} in the stack's project, or its next `up` hands the role back")
+        return True
+    try:
+        publish_primary(inventory, name)
+    except ToolkitError as error:
+        report(f"the output `connection` still leads to {inventory.published_primary}: {error}; {again} publishes {name}")
+        return False
+    report("the url of the output `connection` leads there; give it to applications that hold the old one")
+    return True

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Mapping
 
 from topologies.converge.data_files import save_changes
+from topologies.converge.hand_back import hand_back
 from topologies.converge.restart_order import data_loss, next_to_stop, unsafe_to_stop
 from topologies.converge.wait_until_settled import await_agreement, await_settled
 from topologies.errors import CheckFailed
@@ -24,19 +25,20 @@ Report = Callable[[str], None]
 def restart_in_place(access: Access, fleet: Fleet, waiting: Mapping[str, tuple[str, ...]], report: Report) -> list[str]:
     """Restart the nodes of `waiting` (node -> parameters that wait for it); returns one line for each.
 
-    Replicas first, then each primary after a switchover, never before all others are in sync. Raises CheckFailed when anything
-    goes wrong; nodes that were not restarted yet keep running.
+    Replicas first, then each primary after a switchover, never before all others are in sync. The primary of a plain
+    replication gets its role back. Raises CheckFailed when anything goes wrong;
+    nodes that were not restarted yet keep running.
     """
     inventory = access.inventory
     containers = Containers(inventory)
-    left, done, switched = dict(waiting), list[str](), set[str]()
+    left, done, switched = dict(waiting), list[str](), list[str]()
     while left:
         name, observation = _await_next(fleet, containers, left, report)
         state = observation.of(name)
         if state.is_primary and inventory.replicas and (state.cluster is None or state.cluster.slots):
             if name in switched:
                 raise CheckFailed(f"{name} is primary again after a switchover; {_left_running(left)}")
-            switched.add(name)
+            switched.append(name)
             _switch_from(access, observation, name, report)
             continue
         entry = inventory.node(name)
@@ -57,6 +59,8 @@ def restart_in_place(access: Access, fleet: Fleet, waiting: Mapping[str, tuple[s
         report(done[-1])
     if problem := await_agreement(fleet, containers, report):
         raise CheckFailed(f"all nodes were restarted, but the stack is not as declared: {problem}")
+    if inventory.topology == "replication" and switched:
+        hand_back(access, switched[0], report)
     return done
 
 

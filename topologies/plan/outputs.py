@@ -11,7 +11,7 @@ from topologies.spec.default_objectives import policy_of
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.user_names import APPLICATION_USER
-from topologies.stack.inventory import SCHEMA_VERSION
+from topologies.stack.inventory import SCHEMA_VERSION, Inventory
 
 CONNECT_SECONDS = 1
 """In one data centre a connection takes milliseconds. Only an address where nothing runs needs the limit."""
@@ -56,10 +56,11 @@ def inventory(
     ca: str = "",
     certificates: Mapping[str, str] | None = None,
     logins: Mapping[str, Any] | None = None,
+    primary: str = "",
 ) -> dict[str, Any]:
     """The stack output `inventory` as plain data; its schema is `topologies.stack.inventory.Inventory`.
 
-    `certificates` are the fingerprints of the nodes' certificates.
+    `certificates` are the fingerprints of the nodes' certificates. `primary` is the node that the URL leads to.
     """
     spec, shown = plan.spec, certificates or {}
     return {
@@ -94,6 +95,7 @@ def inventory(
         },
         "users": {"data": data_node_rules(spec), "sentinel": sentinel_rules(spec)},
         **({"logins": logins} if logins else {}),
+        **({"primary": primary} if primary else {}),
         "spec": spec.as_data(),
     }
 
@@ -119,17 +121,18 @@ def timing(spec: Spec) -> dict[str, int]:
     }
 
 
-def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "") -> dict[str, Any]:
+def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: str = "") -> dict[str, Any]:
     """URLs and settings for applications, inside the stack's network and on the host; includes a password.
 
     With TLS they lead to the encrypted ports, and `ca` has the certificates for checking the servers. `plaintext` has the other
-    ports as long as they are open.
+    ports as long as they are open. The `url` leads to the node called `primary`, by default to the first one.
     """
     password = passwords[APPLICATION_USER]
+    leader = next((node for node in plan.data_nodes if node.name == primary), plan.primaries[0])
 
     def side(at: Any, scheme: str) -> dict[str, Any]:
         nodes = [list(at(node)) for node in plan.data_nodes]
-        host, port = at(plan.primaries[0])
+        host, port = at(leader)
         first = f"{scheme}://{APPLICATION_USER}:{password}@{host}:{port}/0"
         if plan.spec.topology == "standalone":
             return {"url": first}
@@ -169,6 +172,18 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "") -> dict[s
         **({**encrypted, "ca": ca} if tls.is_on else plain),
         **({"plaintext": plain} if tls.mode == "preferred" else {}),
     }
+
+
+def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:
+    """The output `connection` of a plain replication, with URLs that lead to the node called `name`."""
+    position = inventory.data_nodes.index(inventory.node(name))
+    changed = dict(connection)
+    for side in changed.keys() & {"inside", "host"}:
+        host, port = changed[side]["nodes"][position]
+        changed[side] = {**changed[side], "url": f"{changed[side]['url'].rpartition('@')[0]}@{host}:{port}/0"}
+    if "plaintext" in changed:
+        changed["plaintext"] = with_primary(changed["plaintext"], inventory, name)
+    return changed
 
 
 def _remap(plan: Plan, at: Callable[[PlannedNode], tuple[str, int]]) -> dict[str, str]:

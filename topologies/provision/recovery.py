@@ -4,7 +4,7 @@ It removes Docker objects by their labels alone, and never a data volume. It res
 """
 
 import contextlib
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any, Literal
@@ -21,10 +21,11 @@ from topologies.hosts.docker_client import docker_client
 from topologies.hosts.remove_network import remove_network
 from topologies.hosts.volume_files import VOLUME_READER
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
+from topologies.provision.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.parameter_trial import PARAMETER_TRIAL
 from topologies.spec.fields_and_defaults import HostSpec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import pulumi
+from topologies.stack import other_project, pulumi
 from topologies.stack.absent_hosts import (
     HOST_PROVIDER,
     absent_hosts,
@@ -36,13 +37,15 @@ from topologies.stack.absent_hosts import (
 )
 from topologies.stack.ownership import backend_folder, backend_url
 from topologies.stack.pulumi_processes import end_orphaned_plugins
-from topologies.stack.stack_config import owner_of, read_spec, settings
+from topologies.stack.recorded_owner import owner_of
+from topologies.stack.stack_config import read_spec, settings
 
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"
 CONTAINER_TYPE = "docker:index/container:Container"
 VOLUME_TYPE = "docker:index/volume:Volume"
 PROVIDER_TYPE = "pulumi:providers:docker"
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
+PRIMARY_TYPE = "pulumi-python:dynamic/redis:Primary"
 
 
 @dataclass(frozen=True)
@@ -51,7 +54,8 @@ class StackState:
 
     `engines` are the addresses of the Docker engines by host; none for a stack on one engine. What is on absent
     hosts is not in `running` and `engines`, but its URNs are in `absent`. `agent_engine` is where the backup agent of a stack on
-    several hosts runs. `volumes` are those on the hosts of a spec: host and name.
+    several hosts runs. `volumes` are those on the hosts of a spec: host and name. `objects` are all Docker objects that
+    are not absent. `publishes_primary`: there is a plain replication, whose URL leads to one node.
     """
 
     pending: tuple[str, ...] = ()
@@ -61,6 +65,8 @@ class StackState:
     absent: tuple[str, ...] = ()
     agent_engine: Mapping[str, str] = field(default_factory=dict)
     volumes: frozenset[tuple[str, str]] = frozenset()
+    objects: tuple[DeployedObject, ...] = ()
+    publishes_primary: bool = False
 
     @property
     def options(self) -> list[str]:
@@ -96,7 +102,9 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = ())
         for resource in resources
         if resource.get("type") == VOLUME_TYPE and (provider := provider_of(resource)).startswith(HOST_PROVIDER)
     )
-    return StackState(pending, ids, running, engines, absent, next(filter(None, noted), {}), volumes)
+    objects = tuple(found for found in deployed_objects(resources) if found.urn not in absent)
+    publishes = any(resource.get("type") == PRIMARY_TYPE for resource in resources)
+    return StackState(pending, ids, running, engines, absent, next(filter(None, noted), {}), volumes, objects, publishes)
 
 
 def stopped_containers(state: StackState, running: Collection[str]) -> tuple[str, ...]:
@@ -189,15 +197,20 @@ def _finish_pending(stack: str, state: StackState) -> StackState:
     if not state.pending:
         return state
     print(f"recover: an earlier run was interrupted ({', '.join(state.pending)}); reading what exists", flush=True)
-    options = ["--yes", "--skip-preview", "--clear-pending-creates", "--non-interactive", "--suppress-outputs"]
-    code = pulumi.run_in_terminal(["refresh", *options, *state.options], stack)
+    refresh(stack, ["--clear-pending-creates", *state.options])
+    return parse_state(pulumi.export(stack), absent_hosts())
+
+
+def refresh(stack: str, options: Sequence[str]) -> None:
+    """Run `pulumi refresh` on the user's terminal, without questions. Raises ToolkitError when it fails."""
+    arguments = ["refresh", "--yes", "--skip-preview", "--non-interactive", "--suppress-outputs", *options]
+    code = pulumi.run_in_other_project(arguments) if other_project.is_meant() else pulumi.run_in_terminal(arguments, stack)
     if code == ExitCode.INTERRUPTED:
         raise KeyboardInterrupt
     if code != ExitCode.OK:
         raise ToolkitError(
             f"Pulumi could not read what exists of stack {stack}, for the reason above; solve that, then run the command again"
         )
-    return parse_state(pulumi.export(stack), absent_hosts())
 
 
 def labels_of(stack: str, owner: str | None = None) -> dict[str, list[str]]:
@@ -212,13 +225,13 @@ def volumes_of(clients: Iterable[docker.DockerClient], stack: str, owner: str | 
     return tuple(sorted({volume["Name"] for volume in found}))
 
 
-def _objects_of(client: docker.DockerClient, stack: str) -> tuple[StackObject, ...]:
+def _objects_of(client: docker.DockerClient, stack: str, owner: str | None) -> tuple[StackObject, ...]:
     """Containers and networks of the stack.
 
     Without temporary replicas: they are never in the state, may hold a shard's only copy, and leave with the next `up`.
     """
-    containers = client.api.containers(all=True, filters=labels_of(stack))
-    networks = client.api.networks(filters=labels_of(stack))
+    containers = client.api.containers(all=True, filters=labels_of(stack, owner))
+    networks = client.api.networks(filters=labels_of(stack, owner))
     return (
         *(
             StackObject("container", one["Id"], one["Names"][0].lstrip("/"), one["State"], int(labels.get(SHARD_LABEL, 0)))
@@ -230,14 +243,19 @@ def _objects_of(client: docker.DockerClient, stack: str) -> tuple[StackObject, .
 
 
 def remove_unknown(
-    engines: Iterable[docker.DockerClient], stack: str, state: StackState, certain: bool, keeps_data: bool
+    engines: Iterable[docker.DockerClient],
+    stack: str,
+    state: StackState,
+    certain: bool,
+    keeps_data: bool,
+    owner: str | None = None,
 ) -> None:
     """Remove containers and networks of this stack that its state does not know.
 
     They are only reported unless it is `certain` that no other Pulumi is creating them: the locks of a remote backend cannot be
     seen from here. Raises CheckFailed before the first one when it `keeps_data`, and a node has some in memory alone.
     """
-    found = {one: client for client in engines for one in _objects_of(client, stack)}
+    found = {one: client for client in engines for one in _objects_of(client, stack, owner)}
     unknown = unknown_objects(found, state)
     if not unknown:
         return

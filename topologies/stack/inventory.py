@@ -6,7 +6,7 @@
 from collections.abc import Collection, Mapping
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError
+from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError, field_validator
 
 from topologies.errors import InvalidInput, Unreachable, UsageError
 from topologies.spec.host_names import LOCAL_HOST
@@ -114,7 +114,7 @@ class Inventory(_Frozen):
 
     `parameters` maps parameter to declared value, and `users` user to ACL rules (no password), per kind of node (`data`,
     `sentinel`), for comparison with the live servers; `spec` is the spec that the stack was made from, as plain data. `ca`
-    holds the certificates with which clients check the servers; empty without TLS.
+    holds the certificates with which clients check the servers; empty without TLS. `primary`: see `published_primary`.
     """
 
     schema_version: int
@@ -134,6 +134,22 @@ class Inventory(_Frozen):
     logins: dict[str, Login] = {}
     spec: dict[str, Any]
     chosen_helper_host: str | None = None
+    primary: str = ""
+
+    @field_validator("spec")
+    @classmethod
+    def _with_integers(cls, value: Any) -> Any:
+        """Pulumi passes every number to its providers as a float."""
+        if isinstance(value, dict):
+            return {key: cls._with_integers(item) for key, item in value.items()}
+        if isinstance(value, list):
+            return [cls._with_integers(item) for item in value]
+        return int(value) if isinstance(value, float) and value.is_integer() else value
+
+    @property
+    def published_primary(self) -> str | None:
+        """The node that the URL of a plain replication leads to; None for other topologies."""
+        return (self.primary or self.data_nodes[0].name) if self.topology == "replication" else None
 
     @property
     def data_nodes(self) -> tuple[NodeEntry, ...]:

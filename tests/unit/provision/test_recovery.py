@@ -178,7 +178,7 @@ def test_nothing_is_removed_on_any_host_while_one_has_the_only_copy(
     removed: list[str] = []
     monkeypatch.setattr(recovery, "settings", lambda _: {})
     monkeypatch.setattr(recovery, "read_spec", lambda *_: spec)
-    monkeypatch.setattr(recovery, "_objects_of", lambda client, _: (other, network) if client is here else (NODE, network))
+    monkeypatch.setattr(recovery, "_objects_of", lambda client, *_: (other, network) if client is here else (NODE, network))
     monkeypatch.setattr(recovery, "_remove", lambda _, found: removed.append(found.name))
     monkeypatch.setattr(recovery, "loss_without_state", lambda id: "has keys in memory alone" if id == NODE.id else None)
     engines = cast(list[docker.DockerClient], [here, there])

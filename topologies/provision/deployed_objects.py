@@ -1,0 +1,60 @@
+"""The Docker objects of stacks as Pulumi's state has them. Pure."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from topologies.hosts.revival import OWNER_LABEL, Attachment
+from topologies.plan.nodes import LABEL_PREFIX
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.other_project import COMPONENT_TYPE
+
+Kind = Literal["container", "network", "volume", "image"]
+KINDS: Mapping[str, Kind] = {
+    "docker:index/container:Container": "container",
+    "docker:index/network:Network": "network",
+    "docker:index/volume:Volume": "volume",
+    "docker:index/remoteImage:RemoteImage": "image",
+}
+
+
+@dataclass(frozen=True)
+class DeployedObject:
+    """`engine` is the address at which Pulumi made it. `stack` and `owner` are its labels; an image has none."""
+
+    kind: Kind
+    urn: str
+    id: str
+    name: str
+    engine: str = LOCAL_HOST
+    stack: str = ""
+    owner: str = ""
+    must_run: bool = False
+    attachment: Attachment | None = None
+
+
+def deployed_objects(resources: Iterable[Mapping[str, Any]]) -> Iterator[DeployedObject]:
+    """What the topologies among the resources of a state have made; nothing else of a user's program."""
+    resources = tuple(resources)
+    engines = {f"{one.get('urn')}::{one.get('id')}": one.get("inputs", {}).get("host") for one in resources}
+    for resource in resources:
+        kind, urn = KINDS.get(resource.get("type", "")), str(resource.get("urn"))
+        if kind is None or not urn.partition(f"{COMPONENT_TYPE}$")[2].startswith(f"{resource['type']}::"):
+            continue
+        if resource.get("delete") or resource.get("pendingReplacement"):  # Pulumi has given it up already
+            continue
+        inputs = resource.get("inputs", {})
+        labels = {label["label"]: label["value"] for label in inputs.get("labels") or ()}
+        attachments = (Attachment(one["name"], one["ipv4Address"]) for one in inputs.get("networksAdvanced") or ())
+        engine = engines.get(resource.get("provider", ""))
+        yield DeployedObject(
+            kind=kind,
+            urn=urn,
+            id=str(resource["id"]),
+            name=str(inputs.get("name", resource["id"])),
+            engine=engine if isinstance(engine, str) and engine else LOCAL_HOST,
+            stack=labels.get(f"{LABEL_PREFIX}.stack", ""),
+            owner=labels.get(OWNER_LABEL, ""),
+            must_run=kind == "container" and inputs.get("mustRun", True),
+            attachment=next(attachments, None),
+        )

@@ -1,0 +1,66 @@
+"""Points the outputs of a plain replication at its new primary, after a switchover.
+
+It edits Pulumi's state. An update would do the same, but also apply edits of the spec that nobody has asked for yet, and start
+the old primary; and after a takeover it may not be able to run at all.
+"""
+
+import json
+from collections.abc import Mapping
+from typing import Any
+
+from topologies.errors import CheckFailed
+from topologies.plan.outputs import with_primary
+from topologies.provision.recovery import PRIMARY_TYPE
+from topologies.stack import pulumi
+from topologies.stack.inventory import Inventory
+from topologies.stack.other_project import COMPONENT_TYPE, stacks_in_state
+
+STACK_TYPE = "pulumi:pulumi:Stack"
+SECRET_SIGNATURE = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - how Pulumi marks any secret value
+
+
+def publish_primary(inventory: Inventory, name: str) -> None:
+    """The caller holds a lock that excludes updates. Raises CheckFailed while one is unfinished, and what Pulumi raises."""
+    stack = inventory.stack
+    state = pulumi.export(stack)
+    if state["deployment"].get("pending_operations"):
+        raise CheckFailed(f"an update of stack {stack} is running or was interrupted")
+    pulumi.import_state(stack, with_published_primary(state, inventory, name))
+
+
+def with_published_primary(state: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:
+    """An exported state in which the stack's URLs lead to `name`, wherever the program has exported them. Pure."""
+    connection = stacks_in_state(state)[inventory.stack].get("connection", {})
+    urls = dict(zip(_urls(connection), _urls(with_primary(connection, inventory, name)), strict=True))
+
+    def edited(value: Any) -> Any:
+        if isinstance(value, list):
+            return [edited(item) for item in value]
+        if not isinstance(value, dict):
+            return urls.get(value, value) if isinstance(value, str) else value
+        if _is_secret(value):
+            return {**value, "plaintext": json.dumps(edited(json.loads(value["plaintext"])))}
+        return {**value, "primary": name} if _is_inventory(value, inventory) else {key: edited(one) for key, one in value.items()}
+
+    resources = [dict(resource) for resource in state["deployment"]["resources"]]
+    for resource in resources:
+        if resource["type"] in (STACK_TYPE, COMPONENT_TYPE) and "outputs" in resource:
+            resource["outputs"] = edited(resource["outputs"])
+    own = {one["urn"] for one in resources if inventory.stack in stacks_in_state({"deployment": {"resources": [one]}})}
+    for resource in resources:
+        if resource["type"] == PRIMARY_TYPE and resource.get("parent") in own:
+            resource["outputs"] = {**resource["outputs"], "node": name}
+    return {**state, "deployment": {**state["deployment"], "resources": resources}}
+
+
+def _is_secret(value: Mapping[str, Any]) -> bool:
+    return len(value) == 2 and SECRET_SIGNATURE in value.values() and "plaintext" in value
+
+
+def _is_inventory(value: Mapping[str, Any], inventory: Inventory) -> bool:
+    return "schema_version" in value and (value.get("stack"), value.get("owner")) == (inventory.stack, inventory.owner)
+
+
+def _urls(connection: Mapping[str, Any]) -> list[str]:
+    both = (connection, connection.get("plaintext", {}))
+    return [sides[side]["url"] for sides in both for side in ("inside", "host") if side in sides]
