@@ -1,4 +1,4 @@
-"""What somebody changed by hand is shown, and `pulumi refresh` and `up` set it back; what servers changed themselves stays."""
+"""What somebody changed by hand is shown, and `up` sets it back; what servers changed themselves stays."""
 
 import json
 from collections.abc import Iterator
@@ -62,7 +62,7 @@ def test_a_promoted_replica_is_no_drift_and_keeps_its_role(stack: Stack, access:
     assert roles(access) == before
 
 
-def test_changes_by_hand_are_shown_and_refresh_and_up_set_them_back(stack: Stack, access: Access) -> None:
+def test_changes_by_hand_are_shown_and_up_sets_them_back(stack: Stack, access: Access) -> None:
     before = roles(access)
     ask(access, "node-1", "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     ask(access, "node-2", "CONFIG", "SET", "slowlog-max-len", "7")
@@ -75,11 +75,10 @@ def test_changes_by_hand_are_shown_and_refresh_and_up_set_them_back(stack: Stack
     assert drift(stack, 10) == changed
     table = stack.script("drift").says("maxmemory-policy", "noeviction", "allkeys-lru", "what to do")
     assert table.code == 10
-    stack.up("--expect-no-changes").ok()
-    assert drift(stack, 10) == changed, "`up` alone changes nothing that was not changed in the spec"
-    stack.pulumi("refresh", "--yes", "--skip-preview", "--stack", stack.name, "--non-interactive").ok()
+    stack.script("status").failed(10).says("node-1: maxmemory-policy is allkeys-lru", "node-2: user eve is not declared")
     stack.up().ok().says("maxmemory-policy set live on node-1", "users of node-2 are as declared again: eve")
     assert drift(stack, 0) == set()
+    stack.pulumi("refresh", "--yes", "--skip-preview", "--stack", stack.name, "--non-interactive").ok()
     assert roles(access) == before
     passwords = stack.outputs()["credentials"].values()
     state = stack.pulumi("stack", "export", "--stack", stack.name).ok().output

@@ -72,7 +72,10 @@ def test_a_parameter_set_by_hand_is_found_on_just_that_node(stack: Stack, access
     ask(access, "node-1-1", "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
     try:
         report = verify(stack, NOT_AS_DECLARED)
-        assert failed(report) == {"the live configuration is the declared one": {"node-1-1"}}
+        assert failed(report) == {
+            "the live configuration is the declared one": {"node-1-1"},
+            "the stack as a whole is as declared": {""},
+        }
         reason = next(check["reason"] for check in report["checks"] if not check["passed"])
         assert "maxmemory-policy" in reason and "allkeys-lru" in reason
     finally:
@@ -90,7 +93,7 @@ def test_a_user_with_too_many_rights_and_an_open_default_user_are_found(stack: S
         assert found.pop("a wrong password is refused") == {"node-3-1-default"}
         unguarded = found.pop("a client without a password is refused")
         assert {subject.partition("-PING")[0] for subject in unguarded if "PING" in subject} == {"node-3-1"}
-        assert not found
+        assert found == {"the stack as a whole is as declared": {""}}
     finally:
         for node in ("node-2-1", "node-3-1"):
             ask(access, node, "ACL", "LOAD")

@@ -1,19 +1,22 @@
 """Compares the live servers and containers of a stack with its spec, and changes nothing. Exits with 10 when they differ."""
 
-from dataclasses import asdict
+from dataclasses import replace
 
 from rich import box
 from rich.table import Table
 
 from topologies.backup.agent_notes import agent_problem
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.container_drift import container_drift
-from topologies.health.drift import Drift, server_drift
+from topologies.health.drift import Drift, server_drift, shape_drift
+from topologies.health.examination import url_problems
 from topologies.health.observation import look
 from topologies.health.verdict import verdict
 from topologies.servers.node_connections import Fleet
 from topologies.stack.pulumi import load_access
+
+JSON_KEYS = ("node", "what", "declared", "live", "remedy")
 
 
 def table(found: list[Drift]) -> Table:
@@ -33,11 +36,16 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
         seen = look(fleet, inventory)
         if not seen.answering:
             raise Unreachable(f"stack {stack}: {verdict(seen, inventory).reasons[0]}; run `make up STACK={stack}`")
-        found = [*server_drift(fleet, access, seen), *container_drift(inventory)]
+        found = [
+            *server_drift(fleet, access, seen),
+            *container_drift(inventory),
+            *map(shape_drift, url_problems(seen, inventory)),
+        ]
     if problem := agent_problem(inventory):
-        found.append(Drift("", "backup agent", "running", problem, f"make up STACK={stack}"))
+        found.append(Drift("", "backup agent", "running", problem))
+    found = [replace(drift, remedy=in_own_words(drift.remedy.format(stack=stack))) for drift in found]
     if as_json:
-        print_json({"stack": stack, "drift": [asdict(drift) for drift in found]})
+        print_json({"stack": stack, "drift": [{key: getattr(drift, key) for key in JSON_KEYS} for drift in found]})
     elif found:
         make_console().print(table(found))
         make_console().print(f"{len(found)} differences")

@@ -7,8 +7,7 @@ Data volumes are never touched. A lock that is held by a running process is resp
 
 from topologies.commands._command import StackOption
 from topologies.provision.recovery import recover
-from topologies.stack.lock import alone
-from topologies.stack.pulumi import UPDATE
+from topologies.stack.lock import UPDATE, alone
 
 
 def main(stack: StackOption) -> None:

@@ -10,12 +10,13 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
 from topologies.commands.reshard import show_progress
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.problem_types import Problem
 from topologies.monitoring.operations import noted
 from topologies.repair.run import Assessment, RepairResult, assess, repair
+from topologies.stack.lock import REPAIR, alone
 from topologies.stack.other_project import project_folder
 from topologies.stack.pulumi import load_access
 
@@ -47,7 +48,7 @@ def main(
             show(console, assessment)
         return ExitCode.MISSED if assessment.problems else ExitCode.OK
     path = record or project_folder() / REPORTS / f"repair-{stack}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.jsonl"
-    with noted(access.inventory, "repair"), show_progress(make_console(stderr=True)) as (report, watch):
+    with alone(stack, REPAIR), noted(access.inventory, "repair"), show_progress(make_console(stderr=True)) as (report, watch):
         try:
             result = repair(access, path, accept_loss, report, watch, lambda first: None if as_json else show(console, first))
         except ToolkitError as error:
@@ -78,7 +79,7 @@ def _print_list(console: Console, title: str, lines: list[str] | tuple[str, ...]
     if lines:
         console.print(title)
     for line in lines:
-        console.print(f"  - {line}")
+        console.print(f"  - {in_own_words(line)}")
 
 
 def show_result(console: Console, result: RepairResult, path: Path) -> None:

@@ -21,10 +21,11 @@ from topologies.backup.agent_notes import look_at_backups
 from topologies.backup.health import BackupHealth
 from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
+from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
 from topologies.health.observation import Observation, look
-from topologies.health.problem_types import PlainProblem, StackState
-from topologies.health.verdict import StackVerdict, verdict
+from topologies.health.problem_types import PlainProblem, Problem, StackState
+from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
@@ -77,6 +78,10 @@ def table(observation: Observation, inventory: Inventory) -> Table:
     return shown
 
 
+def _advice(problem: Problem, inventory: Inventory) -> str:
+    return in_own_words(problem.remedy.format(stack=inventory.stack))
+
+
 def view(observation: Observation, inventory: Inventory, judged: StackVerdict, hints: tuple[str, ...]) -> Group:
     """Table, verdict with its reasons, warnings and hints."""
     engine = f"{inventory.engine.name} {inventory.engine.version}"
@@ -88,8 +93,8 @@ def view(observation: Observation, inventory: Inventory, judged: StackVerdict, h
     ]
     if len(judged.reasons) > 1:
         lines += [Text(f"  - {reason}") for reason in judged.reasons]
-    remedies = dict.fromkeys(problem.remedy.format(stack=inventory.stack) for problem in judged.problems)
-    lines += [Text(f"what helps: {in_own_words(remedy)}") for remedy in remedies]
+    remedies = dict.fromkeys(_advice(problem, inventory) for problem in judged.problems)
+    lines += [Text(f"what helps: {remedy}", no_wrap=True, overflow="ignore") for remedy in remedies]
     lines += [Text(f"warning: {warning}", style="yellow") for warning in judged.warnings]
     lines += [Text(f"hint: {hint}", style="dim") for hint in hints]
     return Group(*lines)
@@ -107,8 +112,7 @@ def data(observation: Observation, inventory: Inventory, judged: StackVerdict, h
         "verdict": judged.line,
         "reasons": list(judged.reasons),
         "problems": [
-            {"kind": one.kind, "nodes": one.nodes, "text": one.text, "remedy": one.remedy.format(stack=inventory.stack)}
-            for one in judged.problems
+            {"kind": one.kind, "nodes": one.nodes, "text": one.text, "remedy": _advice(one, inventory)} for one in judged.problems
         ],
         "warnings": list(judged.warnings),
         "hints": list(hints),
@@ -153,11 +157,11 @@ def main(
             hints += (warning,)
         if watch:
             _watch(fleet, access, hints, as_json, interval)
-        judged = with_backups(verdict(first, access.inventory), look_at_backups(access.inventory))
+        judged = with_backups(examine(fleet, access, first), look_at_backups(access.inventory))
         if as_json:
             print_json(data(first, access.inventory, judged, hints))
         elif first.answering:
-            make_console().print(view(first, access.inventory, judged, hints))
+            make_console().print(view(first, access.inventory, judged, hints), crop=False)
         else:
             raise Unreachable(f"stack {stack}: {judged.reasons[0]}; run `make up STACK={stack}`")
     return exit_code_of(first, judged)
@@ -177,7 +181,7 @@ def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, 
 
     def refreshed() -> tuple[Observation, StackVerdict]:
         observation = look(fleet, access.inventory)
-        return observation, with_backups(verdict(observation, access.inventory), look_at_backups(access.inventory))
+        return observation, with_backups(examine(fleet, access, observation), look_at_backups(access.inventory))
 
     def repeat(show: Callable[[Observation, StackVerdict], None]) -> None:
         while True:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import redis
 
+from topologies.converge.hand_back import hand_back
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.drills import steady_state
 from topologies.drills.alerts import alert_notes
@@ -30,9 +31,11 @@ from topologies.drills.repetition import RECOVERY_SECONDS, STEADY_SECONDS, Progr
 from topologies.drills.report.journal import Circumstances, DrillSummary, Journal, write_up
 from topologies.drills.workloads.registry import why_unsupported
 from topologies.errors import InvalidInput, ToolkitError
+from topologies.health.drift import settings_drift
 from topologies.health.hosts import majority_warnings
-from topologies.health.observation import observe
+from topologies.health.observation import Observation, observe
 from topologies.monitoring.operations import noted
+from topologies.servers.node_connections import Fleet
 from topologies.spec.failover_time import failover_bound
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
@@ -125,11 +128,13 @@ class DrillRunner:
             if ends_all or not self._access.inventory.replicas:
                 observation = steady_state.save_files(self._access, observation)
             steady_state.require_other_copies(observation, self._access.inventory, ends_all)
+        self._note_drift(observation)
         with self._new_history() as history:
             for number in range(1, self._request.repetitions + 1):
                 self._run_repetition(number, history)
                 if self._problems:
                     break
+        self._hand_back()
         repetitions = judge_history(lambda: read_history(history.path), self._criteria)
         return write_up(self._circumstances(started), repetitions, _now(), self._problems, self._notes, self._interrupted)
 
@@ -213,6 +218,23 @@ class DrillRunner:
                 self._access = fault.current_access(self._access)
             self._notes += alert_notes(self._access.inventory, run.fault_time, time.time())
         self._spread_primaries()
+
+    def _note_drift(self, observation: Observation) -> None:
+        """A drill shows what a stack does as it is, so its report says where that is not as declared."""
+        with Fleet(self._access) as fleet:
+            for drift in settings_drift(fleet, self._access, observation):
+                self._notes.append(f"Not as declared: {drift}")
+                self._report_progress(self._notes[-1])
+
+    def _hand_back(self) -> None:
+        """The URL of a plain replication leads to one node, which may be a replica after the drill."""
+        published = self._access.inventory.published_primary
+        if published is None or self._interrupted:
+            return
+        try:
+            hand_back(self._access, published, self._report_progress)
+        except ToolkitError as error:
+            self._notes.append(f"{published} could not take the role of primary back: {error}")
 
     def _spread_primaries(self) -> None:
         """After failovers, the loss of one more Docker host may stop all others: the next drill would find only that."""

@@ -13,9 +13,8 @@ from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.fields_and_defaults import Spec
 from topologies.stack.inventory import Inventory, NodeEntry
 
-REPLACE = "pulumi refresh && pulumi up replaces it"
-IN_PLACE = ("memory", "restart policy")
-"""Settings that the engine can change on a running container."""
+SET_BACK = ("memory", "restart policy", "networks")
+"""Settings that can be changed on a running container, by hand and by the convergence."""
 FIXED = ("user", "open files", "processes", "patience on stop", "published ports", "owner", "TLS")
 """Settings of the spec that only a new container can have, besides the image."""
 

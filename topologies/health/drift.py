@@ -9,28 +9,35 @@ from dataclasses import dataclass
 
 from topologies.errors import ToolkitError
 from topologies.health.certificates import day
-from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, look
+from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, PRIORITY, NodeState, Observation, look
 from topologies.health.parameters import declared_parameters, differing, live_values, shown
+from topologies.health.problem_types import UP, Problem
 from topologies.health.problems import find_problems
 from topologies.servers.declared_users import users_of
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 SHOWN_DIGITS = 12
-UP = "pulumi refresh && pulumi up sets it back"
+STATUS = "scripts/status.py --stack {stack}"
 
 
 @dataclass(frozen=True)
 class Drift:
-    """One thing that is not as declared. `node` is empty for what concerns the stack as a whole."""
+    """One thing that is not as declared. `node` is empty for what concerns the stack as a whole.
+
+    `remedy` is a command for `{stack}`. Without `is_known` it could not be compared.
+    """
 
     node: str
     what: str
     declared: str
     live: str
     remedy: str = UP
+    is_known: bool = True
 
     def __str__(self) -> str:
+        if self.what.startswith("user "):
+            return f"{self.node}: {self.what} {self.live}"
         return f"{self.node or 'the stack'}: {self.what} is {self.live}, declared {self.declared}"
 
 
@@ -43,20 +50,34 @@ class _ServerSettings:
 
 
 def server_drift(fleet: Fleet, access: Access, observation: Observation) -> tuple[Drift, ...]:
-    """Shape, parameters, announced addresses, users and sentinel settings of all servers."""
+    """Shape and settings of all servers."""
+    problems = find_problems(observation, access.inventory)
+    return (*map(shape_drift, problems), *settings_drift(fleet, access, observation))
+
+
+def shape_drift(problem: Problem) -> Drift:
+    return Drift("", "shape", "as declared", problem.text, problem.remedy)
+
+
+def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tuple[Drift, ...]:
+    """Parameters, announced addresses, users, certificates and sentinel settings of the servers that answer.
+
+    Without the parameters of nodes that are closed for a restore, which lifts their limits.
+    """
     inventory = access.inventory
-    problems = find_problems(observation, inventory)
-    found = [Drift("", "shape", "as declared", one.text, one.remedy.format(stack=inventory.stack)) for one in problems]
     answering = [node for node in inventory.nodes if observation.of(node.name).reachable]
     answers = fleet.each(lambda link: _ask(link, access), nodes=[node.name for node in answering], seconds=15)
+    found: list[Drift] = []
     for node in answering:
-        answer = answers[node.name]
+        state, answer = observation.of(node.name), answers[node.name]
         if isinstance(answer, ToolkitError):
-            found.append(Drift(node.name, "server", "answers", str(answer), "look with scripts/status.py"))
+            found.append(Drift(node.name, "server", "answers", str(answer), STATUS, is_known=False))
             continue
-        found += parameter_drift(node, declared_parameters(access, node), answer.parameters)
+        if not state.closed_for:
+            found += parameter_drift(node, declared_parameters(access, node), answer.parameters)
         found += [Drift(node.name, f"user {user}", "as declared", problem) for user, problem in answer.users.items()]
-        found += certificate_drift(node, observation.of(node.name))
+        found += certificate_drift(node, state)
+        found += priority_drift(state)
     for node in inventory.sentinels:
         found += _sentinel_drift(node, observation, inventory)
     return tuple(found)
@@ -88,6 +109,12 @@ def certificate_drift(node: NodeEntry, state: NodeState) -> Iterator[Drift]:
     if shown and node.certificate and shown.fingerprint != node.certificate:
         live = f"{shown.fingerprint[:SHOWN_DIGITS]}…, valid until {day(shown.expires)}"
         yield Drift(node.name, "certificate", f"{node.certificate[:SHOWN_DIGITS]}…", live)
+
+
+def priority_drift(state: NodeState) -> Iterator[Drift]:
+    """A replica that sentinels never promote, although it has copied its data. Pure."""
+    if state.unpromotable and state.replication and state.replication.link_up:
+        yield Drift(state.name, PRIORITY, "above 0", "0")
 
 
 def _sentinel_drift(node: NodeEntry, observation: Observation, inventory: Inventory) -> Iterator[Drift]:

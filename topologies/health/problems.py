@@ -1,6 +1,6 @@
 """Everything that is wrong with a stack, from one look at it. Pure.
 
-Status, drift, `up` and the drills take it from here; a repair of a cluster looks closer (`cluster_problems.diagnose`).
+`examination.py` adds what differs from the spec; a repair of a cluster looks closer (`cluster_problems.diagnose`).
 """
 
 from collections.abc import Iterator

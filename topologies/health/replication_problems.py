@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from topologies.health.observation import NodeState, Observation, SentinelView
-from topologies.health.problem_types import PlainProblem, Problem, StackState
+from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
 from topologies.health.shards import live_shards
 from topologies.stack.inventory import Inventory
 
@@ -46,7 +46,17 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
     if blank:
         text = f"there is no primary; without a role yet: {', '.join(blank)}"
         return PlainProblem("no_primary", blank, text, StackState.DOWN)
-    return PlainProblem("no_primary", (), "there is no primary", StackState.DOWN, SWITCHOVER)
+    remedy = SWITCHOVER if silent and _needs_takeover(inventory) else UP
+    return PlainProblem("no_primary", (), "there is no primary", StackState.DOWN, remedy)
+
+
+def _needs_takeover(inventory: Inventory) -> bool:
+    """Whether a silent primary may not come back: its machine may be lost, and without an append-only file it waits.
+
+    Otherwise starting it is better, because a takeover loses the writes that it alone has.
+    """
+    waits = inventory.topology == "replication" and inventory.parameters["data"]["appendonly"] == "no"
+    return bool(inventory.replicas) and (waits or inventory.is_on_hosts)
 
 
 def is_chained(followed: NodeState, primary: str, inventory: Inventory) -> bool:

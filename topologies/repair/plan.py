@@ -13,14 +13,17 @@ from dataclasses import dataclass
 from typing import Literal
 
 from topologies.converge.actions import Action, Word
+from topologies.health.examination import CONTAINER_DRIFT
 from topologies.health.functions import LibraryDifference
 from topologies.health.problem_types import (
+    UP,
     ClusterProblem,
     ForeignNode,
     InterruptedReshard,
     MisplacedKeys,
     MissingPeer,
     OutdatedSlotMap,
+    Problem,
     SlotsClaimedTwice,
     SlotsWithoutPrimary,
     StaleNodeEntry,
@@ -92,6 +95,15 @@ def plan_repair(
     if unfinished := [problem for problem in considered if isinstance(problem, UnfinishedSlotMove | InterruptedReshard)]:
         steps.append(_finish(unfinished))
     return RepairPlan(tuple(sorted(steps, key=lambda step: ORDER.index(step.stage))), tuple(held_back))
+
+
+def plan_convergence(problems: Sequence[Problem], stack: str) -> RepairPlan:
+    """The step for problems that need no other: roles, replication, users and parameters. The rest is left to its remedy."""
+    is_silent = any(problem.kind in ("silent", "no_answer") for problem in problems)
+    own = [] if is_silent else [problem for problem in problems if problem.remedy == UP and problem.kind != CONTAINER_DRIFT]
+    held_back = (f"{one.text}. What helps: {one.remedy.format(stack=stack)}" for one in problems if one not in own)
+    step = Step("converge", "roles, replication, users and parameters are set as declared")
+    return RepairPlan((step,) if own else (), tuple(held_back))
 
 
 def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str:

@@ -15,16 +15,18 @@ from pathlib import Path
 from topologies.converge.actions import act
 from topologies.converge.converge import converge, refuse_strangers
 from topologies.converge.functions import copy_functions
+from topologies.converge.hand_back import hand_back
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import Busy, CheckFailed, ToolkitError
+from topologies.health.examination import examine
 from topologies.health.functions import library_differences
-from topologies.health.observation import Observation, observe
+from topologies.health.observation import Observation, look
 from topologies.health.problem_types import PASSING, MissingPeer, Problem, SlotsWithoutPrimary, UnreachableNode
-from topologies.health.problems import find_problems
+from topologies.health.problems import shape_problems
 from topologies.hosts.node_containers import Containers
 from topologies.repair.evidence import CloserLook, look_closer
 from topologies.repair.misplaced_keys import move_misplaced_keys
-from topologies.repair.plan import RepairPlan, Step, plan_repair
+from topologies.repair.plan import RepairPlan, Step, plan_convergence, plan_repair
 from topologies.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.reshard.key_mover import Report
 from topologies.reshard.run import Watch, resume
@@ -91,26 +93,33 @@ def repair(
 
 
 def _assess_replication(access: Access) -> Assessment:
-    observation = observe(access)
-    refuse_strangers(observation)
-    observation.require_open("a repair")
-    problems = find_problems(observation, access.inventory)
-    step = Step("converge", "roles, replication, users and parameters are set as declared")
-    return Assessment(problems, RepairPlan((step,) if problems else (), ()))
+    with Fleet(access) as fleet:
+        observation = look(fleet, access.inventory)
+        refuse_strangers(observation)
+        observation.require_open("a repair")
+        problems = examine(fleet, access, observation).problems
+    return Assessment(problems, plan_convergence(problems, access.inventory.stack))
 
 
 def _repair_replication(access: Access, record: "_Record", report: Report, show: Callable[[Assessment], None]) -> RepairResult:
     began = time.monotonic()
-    first = _assess_replication(access)
+    last = first = _assess_replication(access)
     show(first)
-    if not first.problems:
-        return RepairResult((), (), (), (), time.monotonic() - began)
-    (step,) = first.plan.steps
-    record.write(step, "begun")
-    result = converge(access, report)
-    record.write(step, "done", "; ".join(result.changes))
-    left = find_problems(result.observation, access.inventory)
-    return RepairResult(first.problems, result.changes, left, (), time.monotonic() - began)
+    did: list[str] = []
+    for step in first.plan.steps:
+        record.write(step, "begun")
+        did += _converge(access, step, report)
+        record.write(step, "done", "; ".join(did))
+        last = _assess_replication(access)
+    return RepairResult(first.problems, tuple(did), last.problems, last.plan.held_back, time.monotonic() - began)
+
+
+def _converge(access: Access, step: Step, report: Report) -> list[str]:
+    """Returns what was changed."""
+    changes = converge(access, report).changes
+    if published := access.inventory.published_primary:
+        hand_back(access, published, report)
+    return list(changes or (step.text,))
 
 
 # A cluster
@@ -132,14 +141,17 @@ class _ClusterRepair:
         self._latest: CloserLook | None = None
 
     def assess(self) -> Assessment:
-        """Look until problems that end by themselves have ended."""
-        started = time.monotonic()
+        """Look until problems that end by themselves have ended. Slots and membership come before everything else."""
+        started, inventory = time.monotonic(), self._access.inventory
         while True:
             latest = self._look()
-            if time.monotonic() - started >= _patience(latest):
-                libraries = library_differences(latest.slots.observation, self._access.inventory)
-                plan = plan_repair((*latest.problems, *libraries), self._access.inventory, latest.ids, self._accept_loss)
-                return Assessment((*latest.problems, *libraries), plan)
+            waited, observation = time.monotonic() - started, latest.slots.observation
+            if waited >= _patience(latest):
+                if structural := (*latest.problems, *library_differences(observation, inventory)):
+                    return Assessment(structural, plan_repair(structural, inventory, latest.ids, self._accept_loss))
+                if waited >= SETTLE_SECONDS or not shape_problems(observation, inventory):
+                    others = examine(self._fleet, self._access, observation).problems
+                    return Assessment(others, plan_convergence(others, inventory.stack))
             time.sleep(POLL_SECONDS)
 
     def repair(self, show: Callable[[Assessment], None]) -> RepairResult:
@@ -175,19 +187,25 @@ class _ClusterRepair:
         if stage == "finish":
             resume(self._access, report=self._report, watch=self._watch)  # takes the lock itself
             return [step.text for step in steps]
+        if stage == "converge":
+            return _converge(self._access, steps[0], self._report)
         if stage == "restart":
             return self._restart([step.restart for step in steps if step.restart])
         with self._locked(steps):
-            if stage == "meet":
-                return self._introduce(steps)
-            if stage == "home":
-                return self._move_misplaced(steps)
-            if stage == "functions":
-                return copy_functions(self._access, self._last_observation, self._report)
-            refusals = act(self._fleet, [action for step in steps for action in step.actions], self._access.credentials)
-            for refusal in refusals:
-                self._report(refusal)
-            return [step.text for step in steps] + refusals
+            return self._do_locked_stage(steps)
+
+    def _do_locked_stage(self, steps: Sequence[Step]) -> list[str]:
+        stage = steps[0].stage
+        if stage == "meet":
+            return self._introduce(steps)
+        if stage == "home":
+            return self._move_misplaced(steps)
+        if stage == "functions":
+            return copy_functions(self._access, self._last_observation, self._report)
+        refusals = act(self._fleet, [action for step in steps for action in step.actions], self._access.credentials)
+        for refusal in refusals:
+            self._report(refusal)
+        return [step.text for step in steps] + refusals
 
     @property
     def _last_observation(self) -> Observation:

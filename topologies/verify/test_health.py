@@ -2,9 +2,8 @@
 
 from collections.abc import Callable
 
-from topologies.health.observation import observe
+from topologies.health.examination import examine_now
 from topologies.health.problem_types import StackState
-from topologies.health.verdict import verdict
 from topologies.hosts.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
 from topologies.stack.inventory import Access
 from topologies.verify.subject import Subject
@@ -38,7 +37,7 @@ def test_the_container_runs_and_is_not_being_restarted(node: Subject) -> None:
 
 
 def test_the_stack_as_a_whole_is_as_declared(access: Access) -> None:
-    found = verdict(observe(access), access.inventory)
+    found = examine_now(access)
     assert found.state is StackState.OK, f"{found.state}: {'; '.join(found.reasons)}"
 
 
