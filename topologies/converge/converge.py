@@ -19,6 +19,7 @@ from topologies.converge.restart_order import is_copying
 from topologies.converge.sentinels import decide_sentinels
 from topologies.converge.silent_nodes import SilentNodes
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
+from topologies.health.drift import settings_drift
 from topologies.health.observation import Observation, look
 from topologies.health.problems import find_problems, shape_problems
 from topologies.health.verdict import verdict
@@ -102,7 +103,7 @@ def converge(
         changes, observation = reach_shape(fleet, access, report, seconds, gone)
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)
-        observation = _await_sound(fleet, access.inventory, look(fleet, access.inventory) if settled else observation)
+        observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation)
     for problem in find_problems(observation, access.inventory):  # what only the user can settle
         if problem.kind == "closed" and _is_restored_next(observation, access.inventory):
             continue
@@ -116,19 +117,25 @@ def _is_restored_next(observation: Observation, inventory: Inventory) -> bool:
     return source is not None and {node.closed_for for node in observation.closed_nodes} == {backup_to_come(source["stack"])}
 
 
-def _await_sound(fleet: Fleet, inventory: Inventory, observation: Observation) -> Observation:
+def _await_sound(fleet: Fleet, access: Access, observation: Observation) -> Observation:
     """Wait until nothing is wrong with the nodes; what passes by itself gets its time. Raises CheckFailed with what is left."""
-    quiet_since = time.monotonic()
-    while problems := shape_problems(observation, inventory):
+    inventory, quiet_since = access.inventory, time.monotonic()
+    while problems := _what_is_left(fleet, access, observation):
         now = time.monotonic()
         if is_copying(observation):
             quiet_since = now
         if now - quiet_since > SOUND_SECONDS:
-            listed = "\n".join(f"  - {problem.text}" for problem in problems)
+            listed = "\n".join(f"  - {problem}" for problem in problems)
             raise CheckFailed(f"stack {inventory.stack} has its declared shape, but not everything works:\n{listed}")
         _pause(now - quiet_since)
         observation = look(fleet, inventory)
     return observation
+
+
+def _what_is_left(fleet: Fleet, access: Access, observation: Observation) -> list[str]:
+    if problems := shape_problems(observation, access.inventory):
+        return [problem.text for problem in problems]
+    return [str(drift) for drift in settings_drift(fleet, access, observation)]
 
 
 def reach_shape(

@@ -86,20 +86,28 @@ def save_snapshot(link: Link) -> bool:
 def save_changes(fleet: Fleet, inventory: Inventory, observation: Observation, names: Collection[str]) -> Observation:
     """Let those of the nodes `names` write a snapshot that have changes in memory alone; returns how the stack is after that.
 
-    They also save when they stop; but on a full disk that fails, and Docker kills them after the stop timeout.
+    They also save when they stop; but on a full disk that fails, and Docker kills them after the stop timeout. A
+    server whose append-only file was switched off by hand also notes that: its next start would load the outdated file.
     """
-    due = [name for name in names if _has_unsaved_changes(observation, name)]
+    due = [name for name in names if _has_unsaved_changes(observation, name) or _has_left_its_log(observation, inventory, name)]
     if not due:
         return observation
 
     def save(link: Link) -> None:
         link.ensure_ours()
-        save_snapshot(link)
+        if save_snapshot(link) and _has_left_its_log(observation, inventory, link.node.name):
+            link.ask("CONFIG", "REWRITE")
 
     for answer in fleet.each(save, due, seconds=WRITE_SECONDS).values():
         if isinstance(answer, ToolkitError):
             raise answer
     return look(fleet, inventory)
+
+
+def _has_left_its_log(observation: Observation, inventory: Inventory, name: str) -> bool:
+    state = observation.of(name)
+    is_off = state.info is not None and not state.info.persistence.aof_enabled and not state.forgets_at_stop
+    return is_off and inventory.parameters["data"]["appendonly"] == "yes"
 
 
 def _has_unsaved_changes(observation: Observation, name: str) -> bool:

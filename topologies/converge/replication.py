@@ -9,16 +9,18 @@ from collections.abc import Iterator
 
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.errors import CheckFailed
-from topologies.health.observation import NodeState, Observation
+from topologies.health.observation import PRIORITY, NodeState, Observation
 from topologies.health.replication_problems import is_chained
 from topologies.servers.replies import NEVER_SYNCHRONISED
 from topologies.stack.inventory import Inventory
+from topologies.switchover import ORDINARY
 
 DEMOTION_SECONDS = 12.0
 """A sentinel waits four publish periods (8 s) and some time before it turns a returned primary into a replica."""
 ELECTION_SECONDS = 15.0
 PROMOTABLE_SECONDS = 3.0
 """A replica that has copied its data allows its promotion within 0.1 s, unless somebody forbade that by hand."""
+HANDOVER_SECONDS = 3.0
 SETTLED_SECONDS = 10.0
 """A primary that came back waits 5 s for peers that start together with it (topologies/node/confirm.sh)."""
 
@@ -52,7 +54,33 @@ def decide_replication(observation: Observation, inventory: Inventory, overdue: 
             return decision(left.actions, [*waits, *left.waits])
     if not primaries:
         return decision([_promote(nodes, observation, inventory)], waits)
-    return decision(_demote(primaries, observation, inventory), waits)
+    step = _reunite(primaries, inventory, overdue)
+    if step.is_done:
+        step = decision(_demote(primaries, observation, inventory))
+    return decision(step.actions, [*waits, *step.waits])
+
+
+def _reunite(primaries: list[NodeState], inventory: Inventory, overdue: Overdue) -> Decision:
+    """Let a replica that was promoted by hand follow its primary again, unless it has taken a write since.
+
+    A handover looks the same for a moment, so it gets time to end.
+    """
+    pairs = [(node, origin) for node in primaries for origin in primaries if _has_nothing_beyond(node, origin)]
+    if not pairs:
+        return decision()
+    wait = Wait("handover", f"{pairs[0][1].name} to follow {pairs[0][0].name}, if that is a handover", HANDOVER_SECONDS)
+    if wait.key not in overdue:
+        return decision(waits=[wait])
+    why = "it was promoted by hand, and has taken no write since"
+    return decision([_replica_of(node, origin, inventory, why) for node, origin in pairs], [wait])
+
+
+def _has_nothing_beyond(node: NodeState, origin: NodeState) -> bool:
+    """Whether everything that `node` holds came from `origin`."""
+    own, source = node.replication, origin.replication
+    if own is None or source is None:
+        return False
+    return own.promoted_from == source.replication_id and own.promoted_at == own.offset <= source.offset
 
 
 def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) -> str:
@@ -138,7 +166,9 @@ def _follow(
             continue
         followed = inventory.at(link.primary_address or "")
         if followed is not None and followed.name == primary.name:
-            waits += _wait_for_copy(node, primary, overdue)
+            step = _copy_and_allow_promotion(node, primary, overdue)
+            actions += step.actions
+            waits += step.waits
             continue
         if node.is_unplaced:
             actions.append(_replica_of(node, primary, inventory, "it is new or came back empty"))
@@ -162,12 +192,15 @@ def _follow(
     return actions, waits
 
 
-def _wait_for_copy(node: NodeState, primary: NodeState, overdue: Overdue) -> list[Wait]:
-    """The wait for a replica to copy its data, and to allow its promotion then: sentinels read that only every 10 s."""
+def _copy_and_allow_promotion(node: NodeState, primary: NodeState, overdue: Overdue) -> Decision:
+    """Wait for a replica to copy its data, and to allow its promotion then: sentinels read that only every 10 s."""
     if node.replication and not node.replication.link_up:
-        return [Wait("links", f"{node.name} to copy the data of {primary.name}")]
+        return decision(waits=[Wait("links", f"{node.name} to copy the data of {primary.name}")])
+    if not node.unpromotable:
+        return decision()
     wait = Wait(f"{node.name} promotable", f"{node.name} to allow its promotion", PROMOTABLE_SECONDS)
-    return [wait] if node.unpromotable and wait.key not in overdue else []
+    allow = Action(node.name, (("CONFIG", "SET", PRIORITY, ORDINARY),), f"{node.name} may be promoted again ({PRIORITY})")
+    return decision([allow]) if wait.key in overdue else decision(waits=[wait])
 
 
 def _unconfirmed(primary: NodeState, inventory: Inventory, overdue: Overdue) -> list[Wait]:

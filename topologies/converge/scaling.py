@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from topologies.byte_sizes import format_bytes
 from topologies.converge.actions import Action, Addresses, act
+from topologies.converge.containers import restore_admin_login, restore_container_settings, revive_nodes
 from topologies.converge.converge import ConvergeResult, converge, default_seconds, reach_shape, refuse_strangers
 from topologies.converge.leaving_nodes import (
     Change,
@@ -54,8 +55,18 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
     Raises what `converge` raises, CheckFailed when a node cannot leave or its slots find no room, Busy while somebody else moves
     slots of the stack. Nodes that were to leave are then still part of it, or can be told to leave again.
     """
-    if not change:
-        return converge(access, report, is_other_trust=change.is_other_trust)
+    if change:
+        _change_topology(access, change, report)
+    else:
+        revive_nodes(access.inventory, report)
+        restore_admin_login(access, report)
+    gone = frozenset(node.address for node in change.leaving)
+    result = converge(access, report, gone=gone, is_other_trust=change.is_other_trust)
+    restore_container_settings(access.inventory, report)
+    return result
+
+
+def _change_topology(access: Access, change: Change, report: Report) -> None:
     target = access.inventory
     if change.sentinels and not change.accept_loss:
         _await_staying(access)
@@ -89,8 +100,6 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
             for node in change.data_nodes:
                 if observation.of(node.name).reachable:
                     _empty_node(leavers.links[node.name], target)
-    gone = frozenset(node.address for node in change.leaving)
-    return converge(access, report, gone=gone, is_other_trust=change.is_other_trust)
 
 
 # Sentinels

@@ -36,6 +36,10 @@ class Refused(ToolkitError):
     """A server answered a command with an error; the message is the server's own."""
 
 
+class LoginRefused(NotOurs):
+    """A server does not accept the stack's password: it is a stranger, or its users were changed."""
+
+
 def endpoint(node: NodeEntry) -> tuple[str, int]:
     """Where this machine reaches a node, with TLS if it has it: its published port, or its own address when none is published."""
     if node.tls_port:
@@ -195,7 +199,7 @@ class Link:
         if isinstance(error, redis.InvalidResponse):
             return NotOurs(f"{where} is no Redis server: {error}; stop what listens there")
         if isinstance(error, redis.AuthenticationError | redis.ResponseError) and "max number of clients" not in str(error):
-            return NotOurs(
+            return LoginRefused(
                 f"{where} refuses user {self._user} with this stack's password ({error}): another server answers there, "
                 f"or its users were changed; compare with `docker ps`, then run `make up STACK={self._stack}`"
             )

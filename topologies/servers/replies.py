@@ -102,7 +102,10 @@ class ConnectedReplica:
 
 @dataclass(frozen=True)
 class Replication:
-    """A data node's place in replication, as the server itself reports it. `offset` is its own position in bytes."""
+    """A data node's place in replication, as the server itself reports it. `offset` is its own position in bytes.
+
+    A primary that was promoted tells with which history and at which offset that was: `promoted_from`, `promoted_at`.
+    """
 
     role: DataRole
     offset: int
@@ -112,6 +115,8 @@ class Replication:
     link_up: bool = False
     sync_in_progress: bool = False
     replicas: tuple[ConnectedReplica, ...] = ()
+    promoted_from: str = ""
+    promoted_at: int = -1
 
 
 @dataclass(frozen=True)
@@ -289,6 +294,8 @@ def _replication(fields: dict[str, str]) -> Replication:
                 ConnectedReplica(r.get("ip", ""), int(r.get("port", "0")), r.get("state", ""), int(r.get("offset", "0")))
                 for r in replicas
             ),
+            promoted_from=fields.get("master_replid2", ""),
+            promoted_at=int(fields.get("second_repl_offset", "0")) - 1,
         )
     return Replication(
         role="replica",

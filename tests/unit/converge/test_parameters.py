@@ -163,7 +163,7 @@ def test_a_snapshot_is_written_before_the_append_only_file_goes(policy: str, bef
 
 def test_changes_that_only_memory_has_are_saved_before_a_node_stops(monkeypatch: pytest.MonkeyPatch) -> None:
     """On a full disk the server's own save at its end fails, after minutes without a failed one: `up` lost all since then."""
-    inventory = inventory_of("standalone")
+    inventory = inventory_of("standalone", persistence={"policy": "rdb"})
     fleet = FakeFleet(inventory, {})
     fleet.links["node-1"].info = IDLE.replace("bgsave_status:ok", "bgsave_status:err")
 
@@ -178,6 +178,16 @@ def test_changes_that_only_memory_has_are_saved_before_a_node_stops(monkeypatch:
     after = save_changes(fleet.as_fleet, inventory, seen(), ["node-1"])
     assert fleet.links["node-1"].sent == [("BGSAVE",)]
     assert "would lose its last 5 changes" in str(data_loss(after, inventory, "node-1"))
+
+
+def test_a_server_whose_log_was_switched_off_by_hand_does_not_start_from_that_log(monkeypatch: pytest.MonkeyPatch) -> None:
+    inventory = inventory_of("standalone", persistence={"policy": "both"})
+    fleet = FakeFleet(inventory, {})
+    fleet.links["node-1"].info = IDLE
+    seen = observed(inventory, {"node-1": NodeState("node-1", info=server(persistence=replace(PERSISTENCE, aof_enabled=False)))})
+    monkeypatch.setattr(data_files, "look", lambda *_: seen)
+    save_changes(fleet.as_fleet, inventory, seen, ["node-1"])
+    assert fleet.links["node-1"].sent == [("BGSAVE",), ("CONFIG", "REWRITE")]
 
 
 @pytest.mark.parametrize("line", ["aof_rewrite_scheduled:1", "rdb_bgsave_in_progress:1", "loading:1"])

@@ -6,7 +6,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.observations import blank, inventory_of, observed, primary, replica, replicated, sentinel, silent, watched
+from tests.unit.observations import (
+    PRIMARY,
+    blank,
+    inventory_of,
+    observed,
+    primary,
+    replica,
+    replicated,
+    sentinel,
+    server,
+    silent,
+    watched,
+)
 from tests.unit.simulated_servers import Server, SimulatedReplication
 from topologies.converge.actions import Decision
 from topologies.converge.converge import decide
@@ -259,3 +271,29 @@ def test_a_primary_that_came_back_is_left_to_the_sentinels_until_they_have_seen_
     decided = step(SENTINEL, states)
     assert (decided.actions, [wait.key for wait in decided.waits]) == ((), ["confirmed"])
     assert step(SENTINEL, states, frozenset({"confirmed"})).is_done, "its time is over"
+
+
+def promoted_by_hand(offset: int, origin: str = "r") -> dict[str, NodeState]:
+    """node-2 left node-1 at offset 100, and is at `offset`."""
+    link = replace(PRIMARY, offset=offset, replication_id="own", promoted_from=origin, promoted_at=100)
+    return replicated(REPLICATION) | {"node-2": NodeState("node-2", info=server(link, keys=10))}
+
+
+def test_a_replica_promoted_by_hand_follows_again_unless_that_is_a_handover() -> None:
+    waiting = step(REPLICATION, promoted_by_hand(100))
+    assert not waiting.actions
+    overdue = frozenset(wait.key for wait in waiting.waits)
+    assert sent(step(REPLICATION, promoted_by_hand(100), overdue)) == {"node-2": f"REPLICAOF {ADDRESS['node-1']} 6379"}
+
+
+@pytest.mark.parametrize("states", [promoted_by_hand(130), promoted_by_hand(100, origin="another")], ids=["writes", "history"])
+def test_a_promoted_replica_that_may_hold_writes_of_its_own_is_left_to_the_user(states: dict[str, NodeState]) -> None:
+    with pytest.raises(CheckFailed, match="2 primaries that hold data"):
+        step(REPLICATION, states, frozenset({"handover"}))
+
+
+def test_a_replica_that_keeps_forbidding_its_promotion_is_made_promotable() -> None:
+    states = watched(SENTINEL)
+    states["node-2"] = replace(states["node-2"], unpromotable=True)
+    assert not step(SENTINEL, states).actions
+    assert sent(step(SENTINEL, states, frozenset({"node-2 promotable"}))) == {"node-2": "CONFIG SET replica-priority 100"}

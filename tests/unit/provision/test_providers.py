@@ -130,7 +130,7 @@ def test_errors_of_an_update_name_the_commands_of_an_installed_package(monkeypat
     def fail() -> None:
         raise CheckFailed("node-1 does not answer; run `make up STACK=shop-dev-cache`")
 
-    for is_checkout, command in ((True, "make up STACK=shop-dev-cache"), (False, "pulumi up")):
+    for is_checkout, command in ((True, "make up STACK=shop-dev-cache"), (False, "redis-topologies up")):
         monkeypatch.setattr(providers, "IS_CHECKOUT", is_checkout)
         with pytest.raises(CheckFailed, match=f"run `{command}`"):
             fail()

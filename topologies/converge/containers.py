@@ -1,0 +1,107 @@
+"""Undoes what was done by hand to the containers of nodes, as far as that needs no new container."""
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from docker.errors import APIError
+
+from topologies.byte_sizes import MIB
+from topologies.converge.restart_order import accepts_loss
+from topologies.converge.wait_until_settled import await_settled
+from topologies.errors import CheckFailed
+from topologies.health.container_comparison import declared_container, live_container
+from topologies.hosts.node_containers import Containers
+from topologies.hosts.revival import Attachment, networks_of, revive
+from topologies.hosts.stack_engines import StackEngines
+from topologies.servers.node_connections import Fleet, LoginRefused, Refused
+from topologies.stack.inventory import Access, Inventory, NodeEntry
+
+Report = Callable[[str], None]
+
+
+def revive_nodes(inventory: Inventory, report: Report) -> None:
+    """Start, unpause and reconnect nodes. Raises CheckFailed when a container is gone or does not start."""
+    engines, containers = StackEngines(inventory), Containers(inventory)
+    problems = []
+    for node in inventory.nodes:
+        found = containers.inspect(node)
+        if found is None:
+            problems.append(f"the container {node.container} is gone")
+        elif live_container(found)["owner"] == inventory.owner:
+            problem = revive(engines.of(node).api, found, Attachment(inventory.network.name, node.address), report)
+            problems += [problem] if problem else []
+    if problems:
+        raise CheckFailed(
+            f"{'; '.join(problems)}. Pulumi alone does not notice what was removed or renamed by hand: "
+            f"`make up STACK={inventory.stack}` puts it back"
+        )
+
+
+def restore_container_settings(inventory: Inventory, report: Report) -> None:
+    """Set back memory limits, restart policies and further networks.
+
+    Call it when the servers have their declared maxmemory: with a lower limit the kernel would kill one that holds more.
+    """
+    for node, api, found in _own_containers(inventory):
+        declared, live = declared_container(inventory, node), live_container(found)
+        try:
+            if live["memory"] != declared["memory"]:
+                limit = int(declared["memory"].removesuffix(" MB")) * MIB
+                api.update_container(found["Id"], mem_limit=limit, memswap_limit=limit)
+                report(f"{node.name} has its memory limit of {declared['memory']} again")
+            if live["restart policy"] != declared["restart policy"]:
+                api.update_container(found["Id"], restart_policy={"Name": declared["restart policy"]})
+                report(f"{node.name} has its restart policy {declared['restart policy']} again")
+            for network in sorted(networks_of(found).keys() - {inventory.network.name}):
+                api.disconnect_container_from_network(found["Id"], network)
+                report(f"{node.name} left the network {network}, which is not declared")
+        except APIError as error:
+            raise CheckFailed(f"{node.container} does not take its declared settings: {error.explanation or error}") from None
+
+
+def restore_admin_login(access: Access, report: Report) -> None:
+    """Restart nodes that lock `admin` out, one after the other: a server reads its declared users when it starts.
+
+    Raises CheckFailed when that would cost data, or does not help.
+    """
+    inventory = access.inventory
+    with Fleet(access) as fleet:
+        locked = {name for name, answer in fleet.each(lambda link: link.ask("ACL", "USERS")).items() if _is_lockout(answer)}
+        for node, _api, found in _own_containers(inventory) if locked else ():
+            if node.name in locked and _serves_declared_ports(inventory, node, found):
+                _restart(fleet, inventory, node, report)
+
+
+def _is_lockout(answer: object) -> bool:
+    return isinstance(answer, LoginRefused) or (isinstance(answer, Refused) and "no permissions" in str(answer))
+
+
+def _serves_declared_ports(inventory: Inventory, node: NodeEntry, container: Mapping[str, Any]) -> bool:
+    """Then the server that refused the login is the one in this container, and no stranger."""
+    declared, live = declared_container(inventory, node), live_container(container)
+    return all(live[fact] == declared[fact] for fact in ("state", "published ports"))
+
+
+def _restart(fleet: Fleet, inventory: Inventory, node: NodeEntry, report: Report) -> None:
+    parameters = inventory.parameters["data"]
+    if not (node.is_sentinel or parameters["appendonly"] == "yes" or parameters["save"] or accepts_loss(inventory)):
+        raise CheckFailed(
+            f"{node.name} locks the user admin out, and a restart would lose its keys, because it writes none to disk "
+            "(persistence.policy). Log in as a user who may administer it and run ACL LOAD, or give its keys up: "
+            f"pulumi config set change.accept_loss true --stack {inventory.stack}"
+        )
+    report(f"{node.name} locks the user admin out, and restarts with its declared users")
+    containers = Containers(inventory)
+    containers.restart(node)
+    _, problem = await_settled(fleet, containers, report, lambda observation: observation.of(node.name).problem)
+    if problem:
+        raise CheckFailed(f"{node.name} was restarted with its declared users, but {problem}")
+
+
+def _own_containers(inventory: Inventory) -> Iterator[tuple[NodeEntry, Any, dict[str, Any]]]:
+    """Each node whose container carries the stack's owner label, with its engine's API and its inspection."""
+    engines, containers = StackEngines(inventory), Containers(inventory)
+    for node in inventory.nodes:
+        found = containers.inspect(node)
+        if found is not None and live_container(found)["owner"] == inventory.owner:
+            yield node, engines.of(node).api, found
