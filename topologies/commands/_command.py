@@ -19,7 +19,7 @@ from topologies.commands._output import make_console as make_console  # noqa: PL
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.package_commands import PROGRAM, with_package_commands
+from topologies.package_commands import PROGRAM, with_package_commands, with_project_options
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack import other_project
 from topologies.stack.pulumi import other_stacks
@@ -186,7 +186,9 @@ def _invoke(app: typer.Typer, arguments: Sequence[str], name: str) -> int:
 
 def in_own_words(text: str) -> str:
     """A message with commands as the user types them: an installed package has neither make nor scripts/."""
-    return with_package_commands(text, other_project.is_meant()) if Path(sys.argv[0]).name == PROGRAM else text
+    if Path(sys.argv[0]).name == PROGRAM:
+        text = with_package_commands(text, other_project.is_meant())
+    return with_project_options(text)
 
 
 def _report(message: str, code: ExitCode) -> int:

@@ -59,7 +59,10 @@ def test_messages_name_the_commands_that_the_user_has(monkeypatch: pytest.Monkey
 def test_a_stack_of_another_program_is_brought_up_by_that(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "argv", [PROGRAM])
     monkeypatch.setenv(other_project.PROJECT, "/srv/shop")
-    assert in_own_words("it is not up; run `make up STACK=shop-dev-cache`.") == "it is not up; run `pulumi up`."
+    assert (
+        in_own_words("it is not up; run `make up STACK=shop-dev-cache`.")
+        == "it is not up; run `redis-topologies up --project /srv/shop`."
+    )
     accept = "to continue: pulumi config set change.accept_loss true --stack shop-dev-cache"
     assert in_own_words(accept) == 'to continue: change={"accept_loss": True}'
     assert in_own_words("pulumi config set memory.maxmemory '2gb' --stack a") == 'memory={"maxmemory": "2gb"}'
