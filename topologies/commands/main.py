@@ -32,6 +32,7 @@ GROUPS = {
         "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
     },
     "Connect": {
+        "connection": Listed("Show how applications connect.", ("--stack cluster", "--stack cluster --env --inside")),
         "cli": Listed("Open redis-cli or valkey-cli on a node.", ("--stack cluster", "--stack cluster INFO replication")),
     },
     "Observe": {

@@ -1,0 +1,119 @@
+"""Shows how applications connect to a running stack: for people, as a URL, as environment variables or as JSON."""
+
+import shlex
+from collections.abc import Mapping
+from typing import Annotated, Any
+from urllib.parse import quote, urlsplit
+
+import typer
+
+from topologies.commands._command import StackOption, make_console, print_json
+from topologies.errors import UsageError
+from topologies.plan.outputs import with_primary
+from topologies.servers.application_client import primary_name
+from topologies.spec.user_names import APPLICATION_USER
+from topologies.stack.pulumi import load_access, load_connection
+
+CLIENT_HINTS = {
+    "standalone": "any client works",
+    "replication": "a switchover changes the address; ask again, or let the client find the primary among the nodes",
+    "sentinel": "use a client with Sentinel support",
+    "cluster": "use a cluster client",
+}
+
+
+def main(
+    stack: StackOption,
+    as_url: Annotated[bool, typer.Option("--url", help="Print only the URL, with the password.")] = False,
+    as_env: Annotated[bool, typer.Option("--env", help="Print NAME=value lines for a shell or --env-file.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print the stack output `connection`, with everything.")] = False,
+    inside: Annotated[bool, typer.Option("--inside", help="For containers in the stack's network, not this machine.")] = False,
+    user: Annotated[str, typer.Option(metavar="NAME", help="The user to log in as.")] = APPLICATION_USER,
+) -> None:
+    """Show how applications connect. Only --url, --env and --json print the password."""
+    if as_url + as_env + as_json > 1:
+        raise UsageError("--url, --env and --json are different formats; use one of them")
+    connection, side = current_connection(stack, user), "inside" if inside else "host"
+    if as_json:
+        print_json(connection)
+    elif as_url:
+        print(url_of(connection, side))
+    elif as_env:
+        print("\n".join(f"{name}={shlex.quote(value)}" for name, value in variables(connection, side).items()))
+    else:
+        make_console().print(summary(connection, side), soft_wrap=True)
+
+
+def current_connection(stack: str, user: str) -> dict[str, Any]:
+    """The stack output `connection` for a user. Replication clients cannot look up the primary, so the nodes are asked for it."""
+    connection = load_connection(stack)
+    if user == connection["username"] and connection["topology"] != "replication":
+        return connection
+    access = load_access(stack)
+    password = access.credentials.password(user)
+    if connection["topology"] == "replication":
+        connection = with_primary(connection, access.inventory, primary_name(access))
+    return with_login(connection, user, password) | {"username": user, "password": password}
+
+
+def with_login(section: Mapping[str, Any], user: str, password: str) -> dict[str, Any]:
+    """A section of the output with another login in every URL."""
+    changed = {name: with_login(item, user, password) if isinstance(item, Mapping) else item for name, item in section.items()}
+    if "url" in section:
+        url = urlsplit(section["url"])
+        changed["url"] = url._replace(netloc=f"{_login(user, password)}@{url.netloc.rpartition('@')[2]}").geturl()
+    return changed
+
+
+def url_of(connection: Mapping[str, Any], side: str) -> str:
+    """The URL. Under Sentinel it names the sentinels, because the primary's address changes with every failover."""
+    addresses = connection[side]
+    if "sentinels" not in addresses:
+        return str(addresses["url"])
+    scheme = "rediss+sentinel" if "ca" in connection else "redis+sentinel"
+    login = _login(connection["username"], connection["password"])
+    return f"{scheme}://{login}@{_joined(addresses['sentinels'])}/{addresses['service']}"
+
+
+def variables(connection: Mapping[str, Any], side: str) -> dict[str, str]:
+    """The connection as environment variables."""
+    addresses = connection[side]
+    found = {
+        "REDIS_URL": url_of(connection, side),
+        "REDIS_USERNAME": connection["username"],
+        "REDIS_PASSWORD": connection["password"],
+        "REDIS_TLS": "true" if "ca" in connection else "false",
+    }
+    if "sentinels" in addresses:
+        return found | {"REDIS_SENTINELS": _joined(addresses["sentinels"]), "REDIS_SENTINEL_SERVICE": addresses["service"]}
+    url = urlsplit(addresses["url"])
+    found |= {"REDIS_HOST": str(url.hostname), "REDIS_PORT": str(url.port)}
+    nodes = addresses.get("startup_nodes") or addresses.get("nodes")
+    return found | {"REDIS_NODES": _joined(nodes)} if nodes else found
+
+
+def summary(connection: Mapping[str, Any], side: str) -> str:
+    """The connection for people, without the password."""
+    client = CLIENT_HINTS[connection["topology"]]
+    if connection[side].get("address_remap") and connection["topology"] in ("sentinel", "cluster"):
+        client += f", and give it {side}.address_remap from --json"
+    network = connection["network"]
+    rows = {
+        "url": url_of(connection, side).replace(f":{quote(connection['password'], safe='')}@", ":***@"),
+        "password": "printed by --url, --env and --json",
+        "from": f"containers in the Docker network {network}"
+        if side == "inside"
+        else "this machine; for containers use --inside",
+        "tls": "on; clients need the certificates in `ca` from --json" if "ca" in connection else "off",
+        "client": client,
+    }
+    return "\n".join(f"{name:<10}{text}" for name, text in rows.items())
+
+
+def _login(user: str, password: str) -> str:
+    return f"{quote(user, safe='')}:{quote(password, safe='')}"
+
+
+def _joined(addresses: list[list[Any]]) -> str:
+    """host:port,host:port. Pulumi's state may hold a port as 6379.0."""
+    return ",".join(f"{host}:{int(port)}" for host, port in addresses)
