@@ -5,6 +5,8 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=image
+# The images are built here, unsigned, for the platform of this machine.
+unset DOCKER_CONTENT_TRUST DOCKER_DEFAULT_PLATFORM DOCKER_API_VERSION
 
 TABLE="$REPO_ROOT/images/images.tsv"
 DEFINITION_LABEL=redis-topologies.definition

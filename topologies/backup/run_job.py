@@ -19,6 +19,7 @@ from topologies.backup.resource_limits import CPU_SHARES, MEMORY_MIB
 from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container_code import bootstrap, pack
+from topologies.hosts.docker_cli import docker_command
 from topologies.monitoring.operations import noted
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.spec.backup_fields_and_defaults import BackupSettings
@@ -120,7 +121,7 @@ class StackBackups:
         mounts += [f"{volume}:{folder}" for folder, volume in self.volumes.items()]
         labels = {LABEL: self.stack, **owned_objects.labels("backup job", self.stack)}
         return [
-            "docker", "run", "--rm", "--interactive", "--init", "--name", name,
+            *docker_command(), "run", "--rm", "--interactive", "--init", "--name", name,
             *(word for label, value in labels.items() for word in ("--label", f"{label}={value}")),
             *self._network(octet), "--log-driver", "none", "--read-only", "--tmpfs", "/tmp",  # noqa: S108 - the container's own
             "--env", "HOME=/tmp", "--cap-drop", "ALL", *(word for name in self.capabilities for word in ("--cap-add", name)),

@@ -10,7 +10,7 @@ import typer
 
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.hosts.docker_client import docker_command
+from topologies.hosts.docker_cli import docker_command
 from topologies.plan.config_files import trusted_certificates
 from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet, endpoint, inside_endpoint

@@ -10,6 +10,7 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
+from topologies.hosts.docker_cli import docker_command
 from topologies.monitoring import image
 from topologies.stack.inventory import Inventory
 
@@ -25,7 +26,7 @@ class Note:
 
     def __init__(self, stack: str, operation: str) -> None:
         self._operation = {"stack": stack, "operation": operation}
-        command = ["docker", "exec", "--interactive", image.CONTAINER, "sh", "-c", KEEP_NOTE]
+        command = [*docker_command(), "exec", "--interactive", image.CONTAINER, "sh", "-c", KEEP_NOTE]
         silent = subprocess.DEVNULL
         self._keeper: subprocess.Popen[bytes] | None = None
         with suppress(OSError):

@@ -8,7 +8,7 @@ from typing import Any
 
 from testinfra.backend.docker import DockerBackend
 
-from topologies.hosts.docker_client import docker_command
+from topologies.hosts.docker_cli import docker_command
 
 COMMAND_SECONDS = 60
 END_SECONDS = 5

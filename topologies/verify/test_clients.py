@@ -14,7 +14,7 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.sentinel import Sentinel
 
-from topologies.hosts.docker_client import docker_command
+from topologies.hosts.docker_cli import docker_command
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Inventory
 

@@ -11,7 +11,8 @@ from topologies.verify import container_shell
 from topologies.verify.container_shell import ContainerShell
 
 DOCKER = """#!/bin/sh
-# docker exec --interactive CONTAINER SHELL
+# docker --host ADDRESS exec --interactive CONTAINER SHELL
+shift 2
 [ "$3" != paused ] || { "$4"; exec sleep 60; }
 [ "$3" = here ] || { echo "Error: No such container: $3" >&2; exit 1; }
 exec "$4"

@@ -125,7 +125,7 @@ def access(inventory: Inventory) -> Access:
 
 def test_the_client_command_holds_no_password_and_follows_slots_only_in_a_cluster() -> None:
     command = exec_command(access(CLUSTER), CLUSTER.node("node-2-1"), "admin", ["GET", "k"], terminal=True)
-    assert command[:3] == ["docker", "exec", "-it"]
+    assert command[command.index("exec") + 1] == "-it"
     assert command[-2:] == ["GET", "k"]
     assert "redis-shop-node-2-1" in command
     assert "REDISCLI_AUTH" in command
