@@ -1,11 +1,16 @@
-"""What a scratch server loads: an RDB file of this machine, or files in a Docker volume."""
+"""What a scratch server loads: the data files of a server from this machine, or files in a Docker volume."""
 
+import re
 import tarfile
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
+from topologies.data.data_files import DataFiles, find_data_files, open_data, reading
+from topologies.data.field_renewals import has_renewals, keep_renewals
+from topologies.data.file_formats import CHUNK_BYTES, RDB_MAGIC, Truncated
 from topologies.errors import InvalidInput
 from topologies.stack.inventory import DEFAULT_DATABASES
 
@@ -13,21 +18,34 @@ USER_ID = 65534
 """The user of scratch servers: `nobody`, who owns nothing else."""
 SNAPSHOT = "dump.rdb"
 AOF_MANIFEST = "appendonly.aof.manifest"
-CHUNK_BYTES = 1 << 20
+AOF_FOLDER = "appendonlydir"
 BLOCK = 512
+TRANSFER_END = re.compile(rb"\xff.{8}[0-9a-f]{40}", re.DOTALL)
+"""The end of an RDB, and the mark that `redis-cli --rdb -` leaves behind it."""
+TRANSFER_END_BYTES, MARK_BYTES = 49, 40
+
+
+@dataclass(frozen=True)
+class SnapshotPart:
+    """One file as the server gets it; `read` returns its bytes from the beginning each time that it is called."""
+
+    path: Path
+    size_bytes: int
+    read: Callable[[], Iterator[bytes]]
 
 
 @dataclass(frozen=True)
 class SnapshotFile:
-    """An RDB file that is copied into the server's container. `name` is short and plain, `source` identifies the content.
+    """Files that are copied into the server's container. `name` is short and plain, `source` identifies the content.
 
-    `read` returns its bytes from the beginning each time that it is called. `databases` is how many its server had.
+    They are loaded as append-only files, even an RDB file: the loader for those ignores whatever follows the RDB.
+    `databases` is how many their server had.
     """
 
     name: str
     source: str
-    size_bytes: int
-    read: Callable[[], Iterator[bytes]]
+    files: DataFiles
+    parts: tuple[SnapshotPart, ...]
     databases: int = DEFAULT_DATABASES
 
 
@@ -52,34 +70,83 @@ Content = SnapshotFile | FilesOnVolume
 
 
 def snapshot_file(path: Path, name: str, databases: int = DEFAULT_DATABASES) -> SnapshotFile:
-    """A file of this machine; raises InvalidInput when it cannot be read."""
-    try:
-        found = path.stat()
-    except OSError as error:
-        raise InvalidInput(f"{path} cannot be read: {error.strerror}") from None
+    """The data in a file or folder of this machine (see `find_data_files`); raises InvalidInput when it cannot be read."""
+    files = find_data_files(path)
+    with reading(path):
+        source = ":".join(f"{file.resolve()}/{file.stat().st_size}/{file.stat().st_mtime_ns}" for file in files.paths)
+    is_rewritten = any(has_renewals(_read(file, is_rewritten=False)) for file in files.paths)
+    parts = tuple(_measure(file, partial(_read, file, is_rewritten)) for file in files.paths)
+    return SnapshotFile(name, f"aof:{source}", files, parts, databases)
 
-    def read() -> Iterator[bytes]:
-        with path.open("rb") as file:
-            while chunk := file.read(CHUNK_BYTES):
-                yield chunk
 
-    return SnapshotFile(name, f"{path.resolve()}/{found.st_size}/{found.st_mtime_ns}", found.st_size, read, databases)
+def _read(path: Path, is_rewritten: bool) -> Iterator[bytes]:
+    with reading(path):
+        if is_rewritten:
+            try:
+                yield from keep_renewals(partial(open_data, path))
+            except Truncated:
+                raise _changed(path) from None
+        else:
+            with open_data(path) as file:
+                yield from iter(partial(file.read, CHUNK_BYTES), b"")
+
+
+def _measure(path: Path, read: Callable[[], Iterator[bytes]]) -> SnapshotPart:
+    size, is_rdb, end = 0, False, b""
+    for chunk in read():
+        is_rdb = is_rdb or (not size and chunk.startswith(RDB_MAGIC))
+        size, end = size + len(chunk), (end + chunk[-TRANSFER_END_BYTES:])[-TRANSFER_END_BYTES:]
+    if is_rdb and TRANSFER_END.fullmatch(end):
+        return SnapshotPart(path, size - MARK_BYTES, lambda: _without_mark(read()))
+    return SnapshotPart(path, size, read)
+
+
+def _without_mark(chunks: Iterator[bytes]) -> Iterator[bytes]:
+    held = b""
+    for chunk in chunks:
+        held += chunk
+        yield held[:-MARK_BYTES]
+        held = held[-MARK_BYTES:]
 
 
 def pack_folder(folder: str, settings_file: str, settings: bytes, content: Content | None) -> Iterator[bytes]:
-    """A tar stream with the server's folder: its settings, and an RDB file. Memory does not grow with that file."""
+    """A tar stream with the server's folder: its settings, and the files of a snapshot. Memory does not grow with those."""
     yield _header(folder, tarfile.DIRTYPE, 0o700, 0)
-    yield _header(f"{folder}/{settings_file}", tarfile.REGTYPE, 0o600, len(settings)) + settings + _padding(len(settings))
+    yield _pack_bytes(f"{folder}/{settings_file}", settings)
     if isinstance(content, SnapshotFile):
-        yield _header(f"{folder}/{SNAPSHOT}", tarfile.REGTYPE, 0o600, content.size_bytes)
-        sent = 0
-        for chunk in content.read():
-            sent += len(chunk)
-            yield chunk
-        if sent != content.size_bytes:
-            raise InvalidInput(f"snapshot {content.name} has {sent:,} bytes and should have {content.size_bytes:,}")
-        yield _padding(sent)
+        yield _header(f"{folder}/{AOF_FOLDER}", tarfile.DIRTYPE, 0o700, 0)
+        manifest = ""
+        for number, part in enumerate(content.parts, start=1):
+            manifest += f"file {part_name(number)} seq {number} type {'b' if number == 1 else 'i'}\n"
+            yield from _pack_part(f"{folder}/{AOF_FOLDER}/{part_name(number)}", part)
+        yield _pack_bytes(f"{folder}/{AOF_FOLDER}/{AOF_MANIFEST}", manifest.encode())
     yield b"\0" * (2 * BLOCK)
+
+
+def part_name(number: int) -> str:
+    """The name of a snapshot's file in the server's folder and log; the first has number 1."""
+    return f"part-{number}.aof"
+
+
+def _pack_bytes(name: str, data: bytes) -> bytes:
+    return _header(name, tarfile.REGTYPE, 0o600, len(data)) + data + _padding(len(data))
+
+
+def _pack_part(name: str, part: SnapshotPart) -> Iterator[bytes]:
+    yield _header(name, tarfile.REGTYPE, 0o600, part.size_bytes)
+    sent = 0
+    for chunk in part.read():
+        sent += len(chunk)
+        if sent > part.size_bytes:
+            break
+        yield chunk
+    if sent != part.size_bytes:
+        raise _changed(part.path)
+    yield _padding(sent)
+
+
+def _changed(path: Path) -> InvalidInput:
+    return InvalidInput(f"{path} changed while it was read; use a copy, or move a running server with scripts/migrate.py")
 
 
 def _header(name: str, kind: bytes, mode: int, size: int) -> bytes:

@@ -20,9 +20,20 @@ import docker
 import redis
 from docker.errors import DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
+from docker.types import LogConfig
 
-from topologies.data.scratch_content import AOF_MANIFEST, SNAPSHOT, USER_ID, Content, FilesOnVolume, pack_folder
-from topologies.errors import InvalidInput, Unreachable
+from topologies.data.scratch_content import (
+    AOF_FOLDER,
+    AOF_MANIFEST,
+    SNAPSHOT,
+    USER_ID,
+    Content,
+    FilesOnVolume,
+    SnapshotFile,
+    pack_folder,
+)
+from topologies.data.scratch_log import explain_exit, require_no_failed_commands
+from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
 from topologies.servers.connect import is_redis_at, open_client
@@ -49,17 +60,8 @@ DUMP_SECONDS = 600.0
 """DUMP takes longer than in proportion: 40 s for a key of 300 MB on a busy machine."""
 POLL_SECONDS = 0.05
 DIRECT_SECONDS = 0.5
-LOG_LINES = 30
 FIRST_TO_BE_KILLED = 1000
 """When the machine runs out of memory, the kernel ends this server, and not a node of a stack."""
-KILLED = 128 + 9
-"""Exit code of a container whose process was killed, by the kernel when memory runs out."""
-TOO_MANY_DATABASES = "configured to handle more than"
-NO_FAULT_OF_THE_CONTENT = (
-    "no space left", "out of memory", "permission denied", "too many open files", "read-only file system", "input/output error",
-)  # fmt: skip
-"""What a server says when the machine is the problem. A backup must not count as damaged for that."""
-ERROR_WORDS = ("rror", "Fatal", "FATAL", "wrong", "orrupt", "Can't")
 
 
 @dataclass(frozen=True)
@@ -159,8 +161,8 @@ def scratch_server(
     """A running scratch server that has loaded `content`; removed at the end.
 
     It works for `stack`; `purpose` becomes a part of its name. A server that a killed run left behind is used again when it holds
-    the same content, else removed. Raises InvalidInput when the server cannot load the content, Unreachable when there is no
-    engine or no image.
+    the same content, else removed. Raises InvalidInput when the server cannot load all of the content, Unreachable when
+    there is no engine or no image.
     """
     kind = f"scratch server {purpose}"
     engine = docker_client(LOCAL_HOST)
@@ -184,7 +186,10 @@ def scratch_server(
             text = "".join(f"{name} {value}\n" for name, value in settings.items())
             container.put_archive("/", pack_folder(FOLDER, SETTINGS, text.encode(), content))
             container.start()
-        yield _await_loaded(container, settings, report)
+        server = _await_loaded(container, settings, content, report)
+        if content is not None:
+            require_no_failed_commands(container, content)
+        yield server
     finally:
         with contextlib.suppress(DockerException):
             container.remove(force=True, v=True)
@@ -208,6 +213,7 @@ def _create(
         cap_drop=["ALL"],
         security_opt=["no-new-privileges"],
         init=True,
+        log_config=LogConfig(type="json-file"),  # the engine's default may be one that cannot be read
     )
 
 
@@ -259,19 +265,26 @@ def _settings(password: str, content: Content | None) -> dict[str, str]:
         "dbfilename": SNAPSHOT,
         "save": '""',
         "appendonly": "no",
+        "appendfsync": "no",
+        "auto-aof-rewrite-percentage": "0",
         "databases": str(databases + 1),  # the last one is for notes
         "maxmemory": "0",
+        "proto-max-bulk-len": "4gb",
         "replicaof": NO_PRIMARY,
         "replica-read-only": "no",
     }
     if isinstance(content, FilesOnVolume):
         settings["dir"] = f"{VOLUME_FOLDER}/{content.folder}"
         if content.append_only_folder:
-            settings |= {"appendonly": "yes", "appenddirname": content.append_only_folder, "auto-aof-rewrite-percentage": "0"}
+            settings |= {"appendonly": "yes", "appenddirname": content.append_only_folder}
+    elif isinstance(content, SnapshotFile):
+        settings |= {"appendonly": "yes", "appenddirname": AOF_FOLDER, "aof-load-truncated": "no"}
     return settings
 
 
-def _await_loaded(container: Container, settings: Mapping[str, str], report: Callable[[str], None]) -> ScratchServer:
+def _await_loaded(
+    container: Container, settings: Mapping[str, str], content: Content | None, report: Callable[[str], None]
+) -> ScratchServer:
     """Wait until the server has loaded its content and answers."""
     deadline = time.monotonic() + START_SECONDS
     problem = "it has not answered yet"
@@ -279,7 +292,7 @@ def _await_loaded(container: Container, settings: Mapping[str, str], report: Cal
     while True:
         container.reload()
         if container.status == "exited":
-            raise _failure(container, settings)
+            raise explain_exit(container, content)
         binding = (container.attrs["NetworkSettings"]["Ports"] or {}).get(f"{PORT}/tcp")
         if binding and server is None:
             port, notes_database = int(binding[0]["HostPort"]), int(settings["databases"]) - 1
@@ -298,20 +311,6 @@ def _await_loaded(container: Container, settings: Mapping[str, str], report: Cal
         if time.monotonic() > deadline:
             raise Unreachable(f"scratch server {container.name} is not ready after {START_SECONDS:g} s: {problem}")
         time.sleep(POLL_SECONDS)
-
-
-def _failure(container: Container, settings: Mapping[str, str]) -> InvalidInput | Unreachable:
-    """Why a server ended before it was ready."""
-    if container.attrs["State"]["ExitCode"] == KILLED:
-        return Unreachable(f"scratch server {container.name} was killed while it loaded; has this machine enough memory?")
-    lines = container.logs(tail=LOG_LINES).decode(errors="replace").splitlines() or ["it wrote no log"]
-    reason = next((line for line in reversed(lines) if any(word in line for word in ERROR_WORDS)), lines[-1])
-    if TOO_MANY_DATABASES in reason:
-        expected = int(settings["databases"]) - 1
-        return InvalidInput(f"the snapshot has keys in more databases than the {expected} that were expected")
-    if any(words in reason.lower() for words in NO_FAULT_OF_THE_CONTENT):
-        return Unreachable(f"scratch server {container.name} could not load the snapshot on this machine: {reason}")
-    return InvalidInput(f"the snapshot cannot be loaded: {reason}")
 
 
 def _by_shortest_way(server: ScratchServer, networks: Mapping[str, Mapping[str, Any]]) -> ScratchServer:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from topologies.data.scratch_server import _failure
+from topologies.data.scratch_log import explain_exit
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 
 
@@ -23,4 +23,4 @@ def test_what_the_machine_lacks_is_no_damage(code: int, log: str, kind: type[Too
     container: Any = SimpleNamespace(
         name="scratch", attrs={"State": {"ExitCode": code}}, logs=lambda **_: f"1:M * ready\n{log}\n".encode()
     )
-    assert type(_failure(container, {"databases": "17"})) is kind
+    assert type(explain_exit(container, None)) is kind

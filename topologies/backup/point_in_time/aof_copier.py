@@ -23,17 +23,16 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from topologies.backup.point_in_time.aof_scanner import Annotations, created_at, scan
+from topologies.backup.point_in_time.aof_scanner import Annotations, scan
 from topologies.backup.point_in_time.node_files import NodeFiles, OpenFile
 from topologies.backup.point_in_time.restore_plan import (
     Base,
     Increment,
-    ManifestLine,
     NodeArchive,
     RoleRecord,
-    parse_manifest,
     role_of_data,
 )
+from topologies.data.file_formats import ManifestLine, created_at, parse_manifest
 from topologies.errors import ToolkitError
 from topologies.stack.inventory import DEFAULT_DATABASES
 

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from itertools import accumulate, pairwise
 from typing import Any
 
-from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.errors import InvalidInput, Unreachable
 from topologies.servers.replies import Slots, format_slots, uncovered
 from topologies.stack.inventory import DEFAULT_DATABASES
 
@@ -20,19 +20,6 @@ CRON_SECONDS = 0.1
 
 class OutsideArchive(Unreachable):
     """The archive does not contain this second; the message names the nearest ones."""
-
-
-class BadManifest(ToolkitError):
-    """A manifest of append-only files in an unknown form."""
-
-
-@dataclass(frozen=True)
-class ManifestLine:
-    """One line of a manifest: kind b (base), i (increment) or h (history, about to be deleted)."""
-
-    name: str
-    sequence: int
-    kind: str
 
 
 @dataclass(frozen=True)
@@ -113,21 +100,6 @@ class StackRestorePlan:
     nodes: tuple[NodeRestorePlan, ...]
     at: int
     skew_seconds: float
-
-
-def parse_manifest(text: str) -> tuple[ManifestLine, ...]:
-    """The lines of `appendonly.aof.manifest`; raises BadManifest."""
-    found = []
-    for line in text.splitlines():
-        words = line.split()
-        fields = dict(zip(words[::2], words[1::2], strict=False))
-        if not line.strip() or line.startswith("#"):
-            continue
-        try:
-            found.append(ManifestLine(fields["file"], int(fields["seq"]), fields["type"]))
-        except (KeyError, ValueError):
-            raise BadManifest(f"{line!r} is no line of a manifest of append-only files") from None
-    return tuple(found)
 
 
 def write_manifest(plan: NodeRestorePlan) -> str:

@@ -15,11 +15,10 @@ from hypothesis import strategies as st
 from tests.unit.backup.test_backup_parts import inventory
 from topologies.backup.point_in_time import follow_nodes
 from topologies.backup.point_in_time.aof_copier import AofCopier, read_archive
-from topologies.backup.point_in_time.aof_scanner import created_at, scan
+from topologies.backup.point_in_time.aof_scanner import scan
 from topologies.backup.point_in_time.follow_nodes import ask
 from topologies.backup.point_in_time.node_files import ConnectionLost, LocalFile, local_files
 from topologies.backup.point_in_time.restore_plan import (
-    BadManifest,
     Base,
     Increment,
     NodeArchive,
@@ -29,13 +28,13 @@ from topologies.backup.point_in_time.restore_plan import (
     file_ranges,
     obsolete,
     of_data,
-    parse_manifest,
     plan_node,
     plan_stack,
     ranges,
     restorable,
     write_manifest,
 )
+from topologies.data.file_formats import BadManifest, created_at, parse_manifest
 from topologies.errors import NotOurs, Unreachable
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply, Slots
