@@ -99,17 +99,17 @@ def unused_place() -> tuple[str, int]:
 
 
 @contextmanager
-def rest_server(checks_uploads: bool = True) -> Iterator[RestServer]:
+def rest_server(checks_uploads: bool = True, folder: str = "shop", is_append_only: bool = False) -> Iterator[RestServer]:
     """A server that is gone afterwards, with what it stored. One that does not check uploads can be given damaged files."""
     (host, port), password = unused_place(), secrets.token_hex(8)
     login = base64.b64encode(hashlib.sha1(password.encode()).digest()).decode()  # noqa: S324 - the format of htpasswd
-    name, folder = f"t-rest-{port}", tempfile.TemporaryDirectory()
-    server = RestServer(name, f"rest:https://{host}:{port}/shop/", f"{folder.name}/ca.pem", password)
+    name, temporary = f"t-rest-{port}", tempfile.TemporaryDirectory()
+    server = RestServer(name, f"rest:https://{host}:{port}/{folder}/", f"{temporary.name}/ca.pem", password)
     engine().containers.run(
         IMAGE, ["-c", SERVE], entrypoint="sh", detach=True, network_mode="host", name=server.name,
         environment={
             "LOGIN": f"{USER}:{{SHA}}{login}", "LISTEN": f"{host}:{port}",
-            "OPTIONS": "" if checks_uploads else "--no-verify-upload",
+            "OPTIONS": f"{'' if checks_uploads else '--no-verify-upload'} {'--append-only' if is_append_only else ''}",
         },
     )  # fmt: skip
     try:
@@ -119,7 +119,7 @@ def rest_server(checks_uploads: bool = True) -> Iterator[RestServer]:
         yield server
     finally:
         server.remove()
-        folder.cleanup()
+        temporary.cleanup()
 
 
 def listens(host: str, port: int) -> bool:

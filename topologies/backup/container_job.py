@@ -38,6 +38,7 @@ from topologies.backup.repository_locks import job_is_alive, remove_abandoned_lo
 from topologies.backup.resource_limits import is_left_to_servers, leave_processors_to_servers
 from topologies.backup.restore_files import WantedFile, discard, fetch, swap
 from topologies.byte_sizes import format_bytes
+from topologies.data.field_renewals import keep_renewals_in
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
 from topologies.stack.inventory import Access
@@ -98,7 +99,7 @@ def _remove_interrupted(job: JobContext, snapshots: Sequence[str]) -> None:
     """Remove the snapshots of interrupted runs. With the lock held no other run is going on."""
     if snapshots:
         remove_abandoned_locks(job)
-        job.repository.run("forget", *snapshots)
+        job.repository.forget(snapshots)
         job.report({"event": "swept", "snapshots": len(snapshots)})
 
 
@@ -261,6 +262,10 @@ def do_extract_moment(job: JobContext) -> None:
     archive.fetch_moment(wanted, job.request["bases"], FILES, lambda text: job.report({"event": "phase", "text": text}))
     for name, text in job.request["manifests"].items():
         (FILES / name).write_text(text)
+    try:
+        keep_renewals_in([FILES / name for name in wanted])
+    except OSError as error:
+        raise Unreachable(f"the append-only files cannot be written for a scratch server: {error.strerror}") from None
     give_to_scratch_servers()
 
 

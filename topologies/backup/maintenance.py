@@ -86,7 +86,7 @@ def prune(job: JobContext, dry_run: bool) -> list[dict[str, Any]]:
         if not dry_run and (removed or job.home.status().get(BEGUN)):
             remove_abandoned_locks(job)
             for snapshots in entries_to_remove(removed):
-                job.repository.run("forget", *snapshots)
+                job.repository.forget(snapshots)
             job.repository.run("prune")
         return [
             {"id": one.entry.id, "state": one.entry.state, "keep": one.keep, "reasons": list(one.reasons)} for one in decisions
@@ -156,8 +156,8 @@ def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
 
 def _archive(job: JobContext, arguments: tuple[str, ...]) -> Check:
     """Whether the archive's repository is sound, and what can be restored from it."""
-    repository = archive_repository(job)
     try:
+        repository = archive_repository(job)
         if not repository.exists():
             return Check("archive", False, "it has no repository yet", "does the backup agent run? scripts/status.py")
         _check_repository(repository, arguments)

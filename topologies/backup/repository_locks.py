@@ -7,19 +7,16 @@ job ends, however it ends. A lock whose host has a released file is abandoned. A
 so only the age of its lock counts.
 """
 
-import base64
 import contextlib
 import fcntl
 import socket
-import ssl
 import tempfile
-import urllib.parse
-import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from pathlib import Path
 
 from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.restic import REACH_SECONDS, Repository
+from topologies.backup.rest_server import rest_request
+from topologies.backup.restic import Repository
 from topologies.spec.backup_fields_and_defaults import REST
 
 HOSTS, ARCHIVE_HOSTS = "hosts", "archive-hosts"
@@ -60,7 +57,7 @@ def remove_abandoned_locks(job: JobContext, repository: Repository | None = None
     for name, host in sorted(locks.items()):
         if host in ended_hosts or host == socket.gethostname():
             try:
-                is_gone = _remove_lock(repository, home.secrets(), name)
+                is_gone = _remove_lock(repository, name)
             except OSError as error:  # restic names the holder if it matters
                 job.report({"event": "not unlocked", "reason": str(error)})
                 continue
@@ -74,25 +71,13 @@ def remove_abandoned_locks(job: JobContext, repository: Repository | None = None
         (home.folder / hosts / host).unlink(missing_ok=True)
 
 
-def _remove_lock(repository: Repository, secrets: Mapping[str, str], name: str) -> bool:
+def _remove_lock(repository: Repository, name: str) -> bool:
     """Remove one lock, for which restic has no command; returns False for repositories where that is not possible. Raises
     OSError."""
     if repository.location.startswith(REST):
-        _delete(repository.location.removeprefix(REST), secrets, name, repository.ca_file)
+        rest_request(repository, "DELETE", f"locks/{name}")  # an append-only server allows it for locks
     elif repository.is_laid_out():
         (Path(repository.location) / "locks" / name).unlink(missing_ok=True)
     else:
         return False
     return True
-
-
-def _delete(location: str, secrets: Mapping[str, str], name: str, ca_file: Path | None) -> None:
-    """https://restic.readthedocs.io/en/stable/REST_backend.html; an append-only server allows it for locks."""
-    parts = urllib.parse.urlsplit(location)
-    user = urllib.parse.unquote(parts.username or "") or secrets.get("RESTIC_REST_USERNAME", "")
-    login = base64.b64encode(f"{user}:{secrets.get('RESTIC_REST_PASSWORD', '')}".encode()).decode()
-    base = urllib.parse.urlunsplit(parts._replace(netloc=parts.netloc.rpartition("@")[2])).rstrip("/")
-    headers = {"Authorization": f"Basic {login}"} if user else {}
-    request = urllib.request.Request(f"{base}/locks/{name}", method="DELETE", headers=headers)  # noqa: S310 - as restic takes it
-    context = ssl.create_default_context(cafile=ca_file) if base.startswith("https:") else None
-    urllib.request.urlopen(request, timeout=REACH_SECONDS, context=context).close()  # noqa: S310

@@ -10,7 +10,7 @@ import os
 import signal
 import subprocess
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -74,6 +74,10 @@ class Repository:
         self.ca_file = ca_file
         self._password_file, self._cache, self._secrets = password_file, cache, secrets
 
+    def secret(self, name: str) -> str:
+        """One of the `secrets`; empty when it is not stored."""
+        return self._secrets().get(name, "")
+
     def without_cache(self) -> "Repository":
         """The same repository without restic's cache, which would hide damage."""
         return Repository(self.location, self._password_file, None, self._secrets, self.ca_file)
@@ -131,6 +135,18 @@ class Repository:
     def unlock(self) -> None:
         """Remove locks of this host whose process is gone, and those older than 30 minutes."""
         self.run("unlock")
+
+    def forget(self, entries: Collection[str], seconds: float | None = None) -> None:
+        """Remove entries by their full ids; `prune` frees their space.
+
+        Raises Unreachable when some are still there: restic 0.18 exits with 0 when it may not delete them.
+        """
+        self.run("forget", *entries, seconds=seconds)
+        if kept := set(entries).intersection(self.run("list", "snapshots", "--no-lock", seconds=seconds).split()):
+            raise Unreachable(
+                f"the repository at {self.location} did not delete {len(kept)} of {len(entries)} entries that are not needed any "
+                "more; is it append-only? Allow deleting there, or see docs/guide/backup.md"
+            )
 
     def run(self, *arguments: str, text: str | None = None, seconds: float | None = None) -> str:
         """The output of one command. Raises a ToolkitError for its failure, Unreachable when it takes longer than `seconds`."""

@@ -108,7 +108,7 @@ class ArchiveRepository:
         """Remove entries; `prune` frees their space. The stack may store nothing meanwhile: its locks are removed first."""
         self.unlock()
         entries = [*(one.entry for one in segments), *(self.bases[name] for name in bases), *self.strays]
-        self._repository.run("forget", *entries, seconds=ANSWER_SECONDS)
+        self._repository.forget(entries, ANSWER_SECONDS)
         self.segments = [one for one in self.segments if one not in segments]
         for name in bases:
             del self.bases[name]

@@ -20,10 +20,10 @@ from topologies.backup.point_in_time.archive_repository import ArchiveRepository
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NodeFollower, locked
 from topologies.backup.point_in_time.upload import Uploader
 from topologies.backup.repository_locks import ARCHIVE_HOSTS, job_is_alive, remove_abandoned_locks
+from topologies.backup.rest_server import find_archive
 from topologies.backup.restic import Repository
 from topologies.backup.retries import Retry
 from topologies.errors import Busy, ExitCode, ToolkitError
-from topologies.spec.backup_fields_and_defaults import beside
 
 STATE = "archive.json"
 """In the agent's home: what `status` tells of the archive."""
@@ -39,9 +39,8 @@ Log = Callable[[dict[str, Any]], None]
 
 
 def archive_repository(job: JobContext) -> Repository:
-    """The archive's own repository, beside that of the backups and with the same password."""
-    location = beside(job.settings.repository if job.settings.is_remote else LOCAL)
-    return job.open_repository(location, CACHE)
+    """The archive's own repository, beside that of the backups and with the same password. Raises Unreachable."""
+    return find_archive(job.settings.repository if job.settings.is_remote else LOCAL, partial(job.open_repository, cache=CACHE))
 
 
 @contextmanager

@@ -79,10 +79,10 @@ class Uploader:
             waiting = {*bases_of(self.catalogue.archives.values()), *self._bases_here}
             bases = [name for name in self._store.bases if name not in waiting]
             if len(segments) >= FANOUT or bases or self._store.strays:
+                self._clear()  # first: the volume must not fill up because the repository refuses to delete
                 self._store.forget(segments, bases)
                 small = mergeable_numbers(self._store.segments)
                 self._pieces = {number: pieces for number, pieces in self._pieces.items() if number in small}
-                self._clear()
             if time.monotonic() - self._pruned_at > PRUNE_SECONDS:
                 self._store.prune()
                 self._pruned_at = time.monotonic()

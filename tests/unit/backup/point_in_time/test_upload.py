@@ -69,12 +69,15 @@ class Memory:
         if words[:2] == ("cat", "config") and not self.is_made:
             raise NoRepository("none yet")
         self.is_made = self.is_made or words == ("init",)
-        for entry in words[1:] if words[0] == "forget" else ():
-            del self.entries[entry]
         for entry in words[3:] if words[0] == "tag" else ():  # restic stores a copy with the tag, and removes the entry
             found, name, data = self.entries.pop(entry)
             self.keep(name, {**found.tags, **dict([words[2].split("=")])}, data)
         return ""
+
+    def forget(self, entries: list[str], _seconds: float) -> None:
+        self.run("forget", *entries)
+        for entry in entries:
+            del self.entries[entry]
 
     location = "/repository/point-in-time"
 
