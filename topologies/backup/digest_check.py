@@ -18,6 +18,7 @@ from topologies.data.digest import Comparison, Digest, boundaries_from, compare,
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, InvalidInput, Undetermined
+from topologies.plural import plural
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import alone
 
@@ -78,6 +79,12 @@ def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str,
     found = compare_until_certain(known, lambda: digest_stack(access, known.boundaries_ms, only=targets, gently=False).total)
     require_equal(found, f"stack {access.inventory.stack} does not hold what backup {manifest.id} holds (these and it)")
     return found
+
+
+def not_compared(keys: int, fields: int) -> str:
+    """The end of a verdict: what a comparison has left out, if anything."""
+    left_out = " and ".join(plural(count, noun) for noun, count in (("key", keys), ("hash field", fields)) if count)
+    return f" (not compared: {left_out} that may have expired)" if left_out else ""
 
 
 def require_equal(found: Comparison, sentence: str) -> None:

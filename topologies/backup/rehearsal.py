@@ -96,6 +96,8 @@ def _outcome(manifest: Manifest, done: FileRestoreResult, up_seconds: float) -> 
         "id": manifest.id,
         "keys": done.key_count,
         "digest_keys": done.comparison.compared if done.comparison else None,
+        "digest_left_out_keys": done.comparison.left_out if done.comparison else None,
+        "digest_left_out_fields": done.comparison.left_out_fields if done.comparison else None,
         "up_seconds": round(up_seconds, 3),
         "fetched_seconds": round(done.fetched_seconds, 3),
         "loaded_seconds": round(done.loaded_seconds, 3),

@@ -1,13 +1,12 @@
 """Restores a backup into a running stack: by exchanging files when the shards are the same, else key by key."""
 
-from topologies.backup.manifest import Manifest, gaps
+from topologies.backup.manifest import Manifest
 from topologies.backup.restore_by_copy import restore_by_copy
 from topologies.backup.restore_by_files import FileRestoreResult, Report, restore_by_files
-from topologies.backup.restore_compatibility import FilesDoNotFit
+from topologies.backup.restore_compatibility import FilesDoNotFit, require_restorable
 from topologies.backup.run_job import StackBackups
 from topologies.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.data.copy.run import CopyResult
-from topologies.errors import CheckFailed
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
 from topologies.stack.inventory import Access
@@ -19,8 +18,7 @@ def restore(
     shard: int | None = None, within_up: bool = False,
 ) -> FileRestoreResult | CopyResult:  # fmt: skip
     """Restore a backup into the running stack of `access`; for the options and errors see `restore_by_files`."""
-    if missing := gaps(manifest):
-        raise CheckFailed(f"{'; '.join(missing)}. Nothing was changed")
+    require_restorable(manifest, access.inventory)
     try:
         return restore_by_files(backups, access, manifest, replace, report, open_early, shard, within_up)
     except FilesDoNotFit as error:

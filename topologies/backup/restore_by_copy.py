@@ -9,13 +9,12 @@ from topologies.backup.extract import extracted
 from topologies.backup.manifest import Manifest
 from topologies.backup.prepare_nodes import close_for_backup, start_nodes
 from topologies.backup.restore_by_files import Report
-from topologies.backup.restore_compatibility import engine_problem
+from topologies.backup.restore_compatibility import require_restorable
 from topologies.backup.run_job import StackBackups
 from topologies.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
 from topologies.data.copy.run import CopyResult, Say, copy_into_stack, ignore
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.scratch_content import Content
-from topologies.errors import CheckFailed
 from topologies.hosts.node_containers import Containers
 from topologies.monitoring.operations import noted
 from topologies.reshard.journal import discard_restored
@@ -28,8 +27,7 @@ def restore_by_copy(
     backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, within_up: bool = False
 ) -> CopyResult:
     """Make the stack of `access` hold what the backup holds; raises what `copy_into_closed_stack` raises."""
-    if problem := engine_problem(manifest, access.inventory):
-        raise CheckFailed(f"{problem}. Nothing was changed")
+    require_restorable(manifest, access.inventory)
 
     def say(text: str) -> None:
         report({"event": "phase", "text": text})

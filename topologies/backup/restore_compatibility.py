@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
-from topologies.backup.manifest import Manifest, ShardRecord
+from topologies.backup.manifest import Manifest, ShardRecord, gaps
 from topologies.errors import CheckFailed, HoldsData
 from topologies.health.observation import Observation
 from topologies.servers.capacity import Capacity
@@ -44,6 +44,12 @@ def engine_problem(manifest: Manifest, inventory: Inventory) -> str | None:
     """Why the target's engine cannot read the backup, or None."""
     problem = reading_problem((manifest.engine, manifest.version), (inventory.engine.name, inventory.engine.version))
     return f"the backup was made by {problem}" if problem else None
+
+
+def require_restorable(manifest: Manifest, inventory: Inventory) -> None:
+    """Raises CheckFailed when the backup is incomplete, or the target's engine cannot read it."""
+    if problem := "; ".join(gaps(manifest)) or engine_problem(manifest, inventory):
+        raise CheckFailed(f"{problem}. Nothing was changed")
 
 
 def serving_primaries(observation: Observation, inventory: Inventory) -> dict[str, Slots]:

@@ -28,13 +28,14 @@ from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
 from rich.table import Table
 
-from topologies.backup.digest_check import verify_digest
+from topologies.backup.digest_check import not_compared, verify_digest
 from topologies.backup.manifest import Manifest
 from topologies.backup.rehearsal import opened_with_key, rehearse
 from topologies.backup.run_job import StackBackups, run_job
 from topologies.backup.schedule import rehearsal_due
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
+from topologies.data.digest import Comparison, compare, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.paths import PROJECT_FOLDER
 from topologies.plural import plural
@@ -181,15 +182,27 @@ def verify_command(
     console = make_console(stderr=True)
     with progress_on(console) as report:
         done = run_job(backups, "verify", report, backup=backup)
+    outcome = "only checksums were compared"
     if digest and backups.access is None:
         console.print(f"stack {backups.stack} is not up, so only checksums were compared")
     elif digest:
-        done |= {"digest": proven(backups, run_job(backups, "show", backup=done["id"]), console)}
+        made = run_job(backups, "show", backup=done["id"])
+        done |= {"digest": proven(backups, made, console)}
+        comparison = compare(of_data(made["digest"]), of_data(done["digest"])) if made["digest"] else None
+        outcome = f"{done['digest']['keys']:,} keys loaded, {digest_outcome(comparison)}"
     if as_json:
         print_json(done)
         return
-    loaded = f"; {done['digest']['keys']:,} keys loaded, digest compared" if "digest" in done else ""
-    make_console().print(f"backup {done['id']} is intact: {format_bytes(done['bytes'])} read in {done['seconds']:.1f} s{loaded}")
+    make_console().print(
+        f"backup {done['id']} is intact: {format_bytes(done['bytes'])} read in {done['seconds']:.1f} s; {outcome}"
+    )
+
+
+def digest_outcome(comparison: Comparison | None) -> str:
+    """What a verification did with the digest. One that is missing, or proves nothing, is replaced."""
+    if comparison is None or not comparison.equal:
+        return "digest stored; there was none to compare with"
+    return f"digest compared{not_compared(comparison.left_out, comparison.left_out_fields)}"
 
 
 def proven(backups: StackBackups, made: dict[str, Any], console: Console) -> dict[str, Any]:
@@ -279,7 +292,8 @@ def show_rehearsal(done: dict[str, Any], as_json: bool) -> None:
         return
     make_console().print(
         f"backup {done['id']} was rehearsed: {done['keys']:,} keys; a new stack stood after {done['up_seconds']:.1f} s and was "
-        f"open to applications after {done['rto_seconds']:.1f} s",
+        f"open to applications after {done['rto_seconds']:.1f} s; digest of {done['digest_keys']:,} keys compared"
+        f"{not_compared(done['digest_left_out_keys'], done['digest_left_out_fields'])}",
     )
 
 

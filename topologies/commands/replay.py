@@ -1,6 +1,8 @@
-"""Copies RDB files of any Redis into a running stack of any shape, key by key.
+"""Copies the data files of any Redis into a running stack of any shape, key by key.
 
-usage: scripts/replay.py --stack S FILE.rdb... [--replace] [--json]
+usage: scripts/replay.py --stack S FILE... [--replace] [--json]
+
+FILE is an RDB file, an append-only file, an appendonlydir or a server's data folder; files may be compressed with gzip.
 """
 
 import hashlib
@@ -13,13 +15,17 @@ from typing import Annotated
 import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
+from topologies.backup.digest_check import not_compared
 from topologies.backup.restore_by_copy import copy_into_closed_stack
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.data.copy.run import CopyResult, Say
 from topologies.data.copy.stream import CopyProgress
+from topologies.data.digest import compare
 from topologies.data.scratch_content import SnapshotFile, snapshot_file
-from topologies.errors import UsageError
-from topologies.stack.inventory import database_count
+from topologies.data.snapshot_digest import digest_snapshot
+from topologies.errors import InvalidInput, UsageError
+from topologies.plural import plural
+from topologies.stack.inventory import Inventory, database_count
 from topologies.stack.pulumi import load_access
 
 SECONDS_BETWEEN_LINES = 5.0
@@ -27,7 +33,12 @@ SECONDS_BETWEEN_LINES = 5.0
 
 def main(
     stack: StackOption,
-    files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="RDB files, one for each shard of the source.")],
+    files: Annotated[
+        list[Path],
+        typer.Argument(
+            metavar="FILE...", help="For each shard of the source an RDB or append-only file (also gzip), or a folder of them."
+        ),
+    ],
     replace: Annotated[bool, typer.Option("--replace", help="Give up what the stack holds now.")] = False,
     as_json: JsonOption = False,
 ) -> None:
@@ -38,11 +49,35 @@ def main(
     databases = database_count(access.inventory.parameters)
     snapshots = [snapshot_file(path, str(number), databases) for number, path in enumerate(files, start=1)]
     with telling() as (say, watch):
+        for snapshot in snapshots:
+            require_current(snapshot, access.inventory, say)
         done = copy_into_closed_stack(access, snapshots, replace, name_of(snapshots), say, watch)
     if as_json:
         print_json(as_data(done))
     else:
         show(done, stack)
+
+
+def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Say) -> None:
+    """Say which RDB file of a data folder is not loaded; raises InvalidInput when it is newer than the rest, and different.
+
+    After a clean shutdown it is newer and the same. It differs when the server had stopped writing append-only files.
+    """
+    origin, rdb = snapshot.files.origin, snapshot.files.unused_rdb
+    if rdb is None:
+        return
+    if not snapshot.files.is_rdb_newer:
+        say(f"loading {origin}, and not the older {rdb}")
+        return
+    say(f"comparing {origin} with the newer {rdb}")
+    image, stack = inventory.engine.image, inventory.stack
+    loaded = digest_snapshot(snapshot, image, stack)
+    other = digest_snapshot(snapshot_file(rdb, snapshot.name, snapshot.databases), image, stack, loaded.boundaries_ms)
+    if differences := compare(loaded, other).differences:
+        raise InvalidInput(
+            f"{origin} and the newer {rdb} hold different data ({differences[0]}). Nothing was changed; "
+            "name the one that you mean"
+        )
 
 
 def name_of(snapshots: Sequence[SnapshotFile]) -> str:
@@ -82,6 +117,8 @@ def as_data(done: CopyResult) -> dict[str, object]:
         "verified_seconds": round(done.verified_seconds, 3),
         "keys_compared": done.comparison.compared,
         "keys_left_out": done.comparison.left_out,
+        "fields_left_out": done.comparison.left_out_fields,
+        "keys_expired": done.expired,
         "resumed": done.resumed,
     }
 
@@ -90,9 +127,10 @@ def show(done: CopyResult, stack: str) -> None:
     console = make_console()
     seconds = done.streamed_seconds - done.loaded_seconds
     rate = f", {done.keys / seconds:,.0f} keys/s" if seconds > 0 else ""
-    left = f" ({done.comparison.left_out:,} left out because they may have expired)" if done.comparison.left_out else ""
+    expired = f"; {plural(done.expired, 'key')} had expired and {'was' if done.expired == 1 else 'were'} not copied"
     console.print(
         f"stack {stack} holds {done.keys:,} keys, {done.bytes / 1e6:,.0f} MB: loaded after {done.loaded_seconds:.1f} s, "
         f"copied after {done.streamed_seconds:.1f} s{rate}, replicas in sync after {done.redundant_seconds:.1f} s; after "
-        f"{done.verified_seconds:.1f} s the digest of {done.comparison.compared:,} keys was found the same{left}",
+        f"{done.verified_seconds:.1f} s the digest of {done.comparison.compared:,} keys was found the same"
+        f"{not_compared(done.comparison.left_out, done.comparison.left_out_fields)}{expired if done.expired else ''}",
     )

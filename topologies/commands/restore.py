@@ -17,11 +17,13 @@ import typer
 from rich.console import Console
 
 from topologies.backup.catalogue import LATEST
+from topologies.backup.digest_check import not_compared
 from topologies.backup.manifest import Manifest, gaps
 from topologies.backup.new_stack import bring_up, is_new, require_shards, spec_of
 from topologies.backup.rebuild_lost_nodes import rebuild
 from topologies.backup.restore import abandon, restore
 from topologies.backup.restore_by_files import FileRestoreResult
+from topologies.backup.restore_compatibility import require_restorable
 from topologies.backup.run_job import StackBackups, run_job
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
@@ -30,6 +32,7 @@ from topologies.commands.backup import Report, backups_of
 from topologies.commands.replay import as_data as copy_as_data
 from topologies.commands.replay import show as show_copy
 from topologies.data.copy.run import CopyResult
+from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.stack.inventory import Access
 from topologies.stack.pulumi import load_access, require_no_update
@@ -84,6 +87,7 @@ def main(
             require_shards(target.inventory, shards)
         manifest = Manifest.model_validate(run_job(backups, "show", backup=backup, to_restore=True))
         if rebuild_first:
+            require_restorable(manifest, target.inventory)
             made = rebuild(target, manifest)
             make_console(stderr=True).print(made or "no node is missing")
         _restore_into_running(backups, target, manifest, replace, open_early, shard, as_json)
@@ -136,7 +140,10 @@ def _restore_into_running(
 def show(done: FileRestoreResult) -> None:
     names = {"fetched": "files in place", "open": "open to applications"}
     times = ", ".join(f"{names.get(step, step)} after {seconds:.1f} s" for step, seconds in steps(done).items())
-    proof = f"digest as in the catalogue, {done.comparison.compared:,} keys" if done.comparison else "no digest was compared"
+    proof = "no digest was compared"
+    if done.comparison:
+        proof = f"digest as in the catalogue, {done.comparison.compared:,} keys"
+        proof += not_compared(done.comparison.left_out, done.comparison.left_out_fields)
     make_console().print(f"restored backup {done.backup} into stack {done.stack}: {done.key_count:,} keys, {proof}; {times}")
 
 
@@ -184,9 +191,15 @@ def as_common_data(done: FileRestoreResult | CopyResult) -> dict[str, Any]:
     return {
         "key_count": done.key_count,
         "seconds": steps(done),
-        "digest": {"compared_keys": done.comparison.compared, "left_out_keys": done.comparison.left_out}
-        if done.comparison
-        else None,
+        "digest": _comparison_data(done.comparison) if done.comparison else None,
+    }
+
+
+def _comparison_data(comparison: Comparison) -> dict[str, int]:
+    return {
+        "compared_keys": comparison.compared,
+        "left_out_keys": comparison.left_out,
+        "left_out_fields": comparison.left_out_fields,
     }
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from topologies.data.copy.large_streams import copy_stream
 from topologies.data.copy.target_shards import TargetConnection
 from topologies.data.scratch_server import ScratchConnection
+from topologies.errors import CheckFailed
 from topologies.servers.node_connections import Refused
 
 STRING_BYTES = 1 << 20
@@ -42,6 +43,18 @@ def copy_in_parts(session: ScratchConnection, target: TargetConnection, key: byt
         written += sum(len(word) for command in commands for word in command if isinstance(word, bytes))
 
     write(("DEL", key))
+    try:
+        _copy_elements(session, write, key, kind)
+    except (Refused, CheckFailed):
+        if session.ask("EXISTS", key):
+            raise
+        write(("DEL", key))  # it has expired meanwhile
+    if expiry_ms >= 0:
+        write(("PEXPIREAT", key, expiry_ms))
+    return written
+
+
+def _copy_elements(session: ScratchConnection, write: Callable[..., None], key: bytes, kind: str) -> None:
     if kind == "string":
         _copy_string(session, write, key)
     elif kind == "list":
@@ -50,9 +63,6 @@ def copy_in_parts(session: ScratchConnection, target: TargetConnection, key: byt
         copy_stream(session, write, key, _elements_per_part(session, key, session.ask("XLEN", key)))
     else:
         _copy_scanned(session, write, key, kind)
-    if expiry_ms >= 0:
-        write(("PEXPIREAT", key, expiry_ms))
-    return written
 
 
 def _copy_string(session: ScratchConnection, write: Callable[..., None], key: bytes) -> None:

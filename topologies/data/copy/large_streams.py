@@ -84,10 +84,7 @@ def _pending(session: ScratchConnection, key: bytes, group: bytes) -> Iterator[l
 def _pending_rows(session: ScratchConnection, key: bytes, group: bytes, position: bytes) -> list[PendingEntry]:
     """XPENDING tells how long ago an entry was delivered; the moment follows when the clock stood still meanwhile."""
     for _ in range(CLOCK_TRIES):
-        session.send("TIME")
-        session.send("XPENDING", key, group, position, "+", PENDING_AT_ONCE)
-        session.send("TIME")
-        before, rows, after = (session.receive() for _ in range(3))
+        before, rows, after = session.ask_all([("TIME",), ("XPENDING", key, group, position, "+", PENDING_AT_ONCE), ("TIME",)])
         now = _milliseconds(before)
         if now == _milliseconds(after):
             return [PendingEntry(name, consumer, now - idle, count) for name, consumer, idle, count in rows]

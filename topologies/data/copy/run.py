@@ -8,17 +8,28 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from functools import reduce
+from functools import partial, reduce
+from itertools import combinations
 from operator import add
 from typing import Any, TypeVar
 
-from topologies.data.copy.snapshot_requirements import library_conflict, memory_by_target, read_libraries, used_databases
+from topologies.data.copy.snapshot_requirements import (
+    library_conflict,
+    loaded_keys,
+    memory_by_target,
+    read_libraries,
+    shared_key,
+    used_databases,
+    used_slots,
+)
 from topologies.data.copy.stream import CopyNotes, CopyPosition, CopyProgress, stream
+from topologies.data.copy.target_readiness import require_disk, require_writable
 from topologies.data.copy.target_shards import TargetConnection, TargetShards, connect, disconnect, find_targets
 from topologies.data.digest import Comparison, Digest, boundaries_from, compare_until_certain, of_data
 from topologies.data.scratch_content import Content
+from topologies.data.scratch_log import name_of, too_many_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
 from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
@@ -47,7 +58,7 @@ def ignore(*_: object) -> None:
 @dataclass(frozen=True)
 class CopyResult:
     """What was copied. The seconds count from the beginning: snapshots loaded and read, keys copied, replicas in sync, digests
-    compared."""
+    compared. `expired` keys were in the snapshots, and past their expiry when it was their turn."""
 
     keys: int
     bytes: int
@@ -57,6 +68,7 @@ class CopyResult:
     verified_seconds: float
     comparison: Comparison
     resumed: bool
+    expired: int = 0
 
     @property
     def key_count(self) -> int:
@@ -94,6 +106,7 @@ def copy_into_stack(
     with ExitStack() as stack:
         say(f"loading {len(snapshots)} snapshots into scratch servers")
         loaded = _load(stack, access, snapshots, say)
+        _require_distinct_keys(snapshots, [one.scratch for one in loaded])
         require_room(access, shards, [one.scratch for one in loaded])
         resumed = resume and any(one.is_begun for one in loaded)
         if not resumed and not replace:
@@ -115,11 +128,13 @@ def copy_into_stack(
         say("comparing digests")
         expected = reduce(add, (one.digest for one in loaded))
         comparison = compare_until_certain(expected, lambda: digest_stack(access, expected.boundaries_ms, gently=False).total)
+        all_keys = sum(one.scratch.ask_once(loaded_keys) for one in loaded)
     _require_equal(access, comparison)
     keys, size = sum(one.keys for one in positions), sum(one.bytes for one in positions)
     return CopyResult(
-        keys, size, loaded_seconds, streamed_seconds, redundant_seconds, time.monotonic() - began, comparison, resumed
-    )
+        keys, size, loaded_seconds, streamed_seconds, redundant_seconds, time.monotonic() - began, comparison, resumed,
+        expired=max(0, all_keys - keys),
+    )  # fmt: skip
 
 
 def _require_equal(access: Access, comparison: Comparison) -> None:
@@ -145,7 +160,9 @@ def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: S
         return scratch
 
     scratches = _each(snapshots, load)
-    notes: list[tuple[Any, Any]] = [scratch.ask_once(_read_notes) for scratch in scratches]
+    notes: list[tuple[Any, Any]] = [
+        scratch.ask_once(partial(_read_notes, snapshot)) for snapshot, scratch in zip(snapshots, scratches, strict=True)
+    ]
     known = [of_data(digest) if digest else None for digest, _ in notes]
     boundaries = next((one.boundaries_ms for one in known if one), boundaries_from(time.time_ns() // 1_000_000))
 
@@ -160,16 +177,39 @@ def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: S
     return _each([(scratch, one, note[1]) for scratch, one, note in zip(scratches, known, notes, strict=True)], read)
 
 
-def _read_notes(session: ScratchConnection) -> tuple[Any, Any]:
+def _read_notes(snapshot: Content, session: ScratchConnection) -> tuple[Any, Any]:
+    """The digest and the position. The digest is the first note, so keys that are there before it are the snapshot's own."""
     notes = CopyNotes(session)
-    return notes.read("digest"), notes.read("position")
+    digest = notes.read("digest")
+    if digest is None and session.ask_all([("SELECT", session.notes_database), ("DBSIZE",)])[1]:
+        raise too_many_databases(snapshot)
+    return digest, notes.read("position")
+
+
+def _require_distinct_keys(snapshots: Sequence[Content], scratches: Sequence[ScratchServer]) -> None:
+    """Raises InvalidInput when two snapshots have the same key. Those of a cluster's shards share no slot, which is proof."""
+    if len(scratches) < 2:
+        return
+    slots = _each(scratches, lambda scratch, _: scratch.ask_once(used_slots))
+    for first, second in combinations(range(len(scratches)), 2):
+        if not (common := slots[first] & slots[second]):
+            continue
+        with closing(scratches[first].connect()) as session, closing(scratches[second].connect()) as other:
+            shared = shared_key(session, other, common)
+        if shared:
+            database, key = shared
+            raise InvalidInput(
+                f"{name_of(snapshots[first])} and {name_of(snapshots[second])} both have the key {repr(key[:100])[1:]} in "
+                f"database {database}, and a stack can hold only one. Nothing was changed; use the data of one node of each shard"
+            )
 
 
 # ---- what the stack can hold ------------------------------------------------------------------------------------------------
 
 
 def require_room(access: Access, shards: TargetShards, sources: Sequence[ScratchServer]) -> None:
-    """Raises CheckFailed when the stack has too few databases or too little memory, or cannot hold all function libraries."""
+    """Raises InvalidInput when the stack has too few databases or cannot hold all function libraries, CheckFailed when it has
+    too little memory or disk, or refuses writes."""
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         answers = fleet.each(lambda link: read_capacity(link, access.inventory))
     capacities = {name: answer for name, answer in answers.items() if isinstance(answer, Capacity)}
@@ -192,6 +232,8 @@ def require_room(access: Access, shards: TargetShards, sources: Sequence[Scratch
     for name, size in needed.items():
         if problem := capacities[name].memory_problem(size):
             raise CheckFailed(f"{name} {problem}. Nothing was changed; raise memory.maxmemory or give the target more shards")
+    require_disk(access, needed)
+    require_writable(access, shards)
 
 
 def require_empty(access: Access, shards: TargetShards) -> None:

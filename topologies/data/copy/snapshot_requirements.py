@@ -1,13 +1,15 @@
 """What snapshots need of the stack that they are copied into. Everything is read from their scratch servers, beforehand."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from redis.crc import key_slot
+
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.scratch_server import ScratchConnection
-from topologies.servers.replies import data_memory_bytes, databases_with_keys, info_fields
+from topologies.servers.replies import data_memory_bytes, databases_with_keys, info_fields, keys_by_database
 
 MEASURE = (Path(__file__).parent / "measure.lua").read_bytes()
 SCAN_COUNT = 2000
@@ -21,6 +23,41 @@ def server_fields(session: ScratchConnection) -> dict[str, str]:
 def used_databases(session: ScratchConnection) -> set[int]:
     """The databases in which a snapshot has keys."""
     return {number for number in databases_with_keys(server_fields(session)) if number != session.notes_database}
+
+
+def loaded_keys(session: ScratchConnection) -> int:
+    """How many keys a snapshot has, with those that have expired."""
+    fields = server_fields(session)
+    present = sum(count for number, count in keys_by_database(fields).items() if number != session.notes_database)
+    return present + int(fields["expired_keys"])
+
+
+def used_slots(session: ScratchConnection) -> set[int]:
+    """The hash slots in which a snapshot has keys."""
+    return {key_slot(key) for _, keys in _scan(session) for key in keys}
+
+
+def shared_key(session: ScratchConnection, other: ScratchConnection, slots: set[int]) -> tuple[int, bytes] | None:
+    """Database and name of a key in `slots` that both snapshots have, or None."""
+    for database, found in _scan(session):
+        keys = [key for key in found if key_slot(key) in slots]
+        if keys and other.ask_all([("SELECT", database), ("EXISTS", *keys)])[1]:
+            present = other.ask_all([("EXISTS", key) for key in keys])
+            if any(present):
+                return database, keys[present.index(1)]
+    return None
+
+
+def _scan(session: ScratchConnection) -> Iterator[tuple[int, list[bytes]]]:
+    """All keys in batches, each with its database."""
+    for database in sorted(used_databases(session)):
+        session.ask("SELECT", database)
+        cursor = b"0"
+        while True:
+            cursor, keys = session.ask("SCAN", cursor, "COUNT", SCAN_COUNT)
+            yield database, keys
+            if cursor == b"0":
+                break
 
 
 def memory_by_target(session: ScratchConnection, shards: TargetShards) -> dict[str, float]:

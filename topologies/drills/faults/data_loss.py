@@ -6,6 +6,7 @@ import sys
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
+from topologies.backup.digest_check import not_compared
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode
@@ -141,4 +142,6 @@ def describe_restore(restored: Any) -> str:
     steps = ", ".join(f"{step} after {seconds:.1f} s" for step, seconds in restored["seconds"].items())
     digest = restored["digest"]
     compared = f"digest compared over {digest['compared_keys']:,} keys" if digest else "no digest was compared"
+    if digest:
+        compared += not_compared(digest["left_out_keys"], digest["left_out_fields"])
     return f"backup {restored['backup']} restored, {restored['key_count']:,} keys, {compared}; since the beginning: {steps}"

@@ -1,0 +1,82 @@
+"""Whether a stack can take a copy right now: its primaries accept writes, and its disks have room for the append-only files."""
+
+import time
+from collections import defaultdict
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+
+from topologies.data.copy.target_shards import TargetShards
+from topologies.errors import CheckFailed, ToolkitError
+from topologies.health.observation import observe
+from topologies.hosts.node_containers import DATA, Containers
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access
+
+WRITE_PROBE = ("FUNCTION", "DELETE", "no-such-library")
+"""A write that changes nothing, because no library can have a hyphen in its name."""
+PROBE_ACCEPTED = "Library not found"
+PATIENCE_SECONDS, POLL_SECONDS = 20.0, 0.5
+"""A primary may refuse writes until replicas that were just started are in sync."""
+
+
+@dataclass(frozen=True)
+class Disk:
+    """The file system with the data of a node."""
+
+    docker_host: str
+    device: str
+    free_bytes: int
+
+
+def require_writable(access: Access, shards: TargetShards) -> None:
+    """Raises CheckFailed when a primary refuses writes, as it does without enough replicas or with a full disk."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
+        while True:
+            answers = fleet.each(lambda link: link.ask(*WRITE_PROBE))
+            refusals = [
+                f"{name} refuses writes: {answer}"
+                for name, answer in answers.items()
+                if isinstance(answer, ToolkitError) and PROBE_ACCEPTED not in str(answer)
+            ]
+            if not refusals:
+                return
+            if time.monotonic() > deadline:
+                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed; see scripts/status.py")
+            time.sleep(POLL_SECONDS)
+
+
+def require_disk(access: Access, data_bytes: Mapping[str, float]) -> None:
+    """Raises CheckFailed when append-only files would fill a disk; `data_bytes` is what each primary gets."""
+    inventory = access.inventory
+    if inventory.parameters["data"].get("appendonly") != "yes":
+        return
+    by_address = {inventory.node(name).address: size for name, size in data_bytes.items()}
+    needed = dict(data_bytes)
+    for node in observe(access).answering:
+        if node.replication and node.replication.primary_address in by_address:
+            needed[node.name] = by_address[node.replication.primary_address]
+    with ThreadPoolExecutor() as pool:
+        disks = dict(zip(needed, pool.map(partial(_read_disk, Containers(inventory)), needed), strict=True))
+    if problem := disk_problem(needed, disks):
+        raise CheckFailed(f"{problem}. Nothing was changed; free some room there")
+
+
+def _read_disk(containers: Containers, name: str) -> Disk:
+    node = containers.inventory.node(name)
+    device, free_blocks, block_bytes = containers.run(node, f"stat -c %d {DATA} && stat -f -c '%a %S' {DATA}").split()
+    return Disk(node.docker_host, device, int(free_blocks) * int(block_bytes))
+
+
+def disk_problem(needed: Mapping[str, float], disks: Mapping[str, Disk]) -> str | None:
+    """Why a disk is too small for the bytes that its nodes need together; None when all fit. Pure."""
+    sharing = defaultdict(list)
+    for name, disk in disks.items():
+        sharing[disk.docker_host, disk.device].append(name)
+    for names in sharing.values():
+        size, free = sum(needed[name] for name in names), disks[names[0]].free_bytes
+        if size > free:
+            return f"the disk of {', '.join(names)} has {free / 1e6:,.0f} MB free, and the data needs about {size / 1e6:,.0f} MB"
+    return None
