@@ -43,6 +43,7 @@ from topologies.servers.replies import format_slots
 from topologies.spec.backup_fields_and_defaults import BackupSettings
 from topologies.stack import other_project, stack_config
 from topologies.stack.pulumi import load_access
+from topologies.stack.recorded_owner import owner_of
 
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]
@@ -60,7 +61,7 @@ def backups_of(stack: str) -> StackBackups:
         if other_project.is_meant() or not (PROJECT_FOLDER / stack_config.GENERATED / stack_config.file_name(stack)).exists():
             raise
         values = stack_config.settings(stack)
-        owner = stack_config.owner_of(stack, values)
+        owner = owner_of(stack, values)
         return StackBackups(stack, stack_config.read_spec(stack, values).backup, configured_owner=owner)
     settings = BackupSettings.model_validate(access.inventory.spec.get("backup", {}))
     return StackBackups(stack, settings, access)

@@ -35,7 +35,8 @@ from topologies.data.copy.run import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.stack.inventory import Access
-from topologies.stack.pulumi import load_access, require_no_update
+from topologies.stack.lock import RESTORE, require_no_rival
+from topologies.stack.pulumi import load_access
 
 
 def main(
@@ -69,7 +70,7 @@ def main(
         "--shards": shards, "--open-early": open_early, "--abandon": give_up,
     }  # fmt: skip
     _refuse_combinations({option for option, value in given.items() if value})
-    require_no_update(to or stack)
+    require_no_rival(to or stack, RESTORE)
     if give_up:
         _abandon(stack, as_json)
     elif at is not None:
