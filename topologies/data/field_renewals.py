@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO
 
+from topologies.data.data_files import open_data
 from topologies.data.file_formats import (
     CHUNK_BYTES,
     RDB_HEAD_BYTES,
@@ -83,7 +84,7 @@ def keep_renewals_in(paths: Sequence[Path]) -> None:
     for path in paths if any(map(is_renewing, paths)) else ():
         draft = path.with_name(f"{path.name}.new")
         with draft.open("wb") as file:
-            file.writelines(keep_renewals(partial(path.open, "rb")))
+            file.writelines(keep_renewals(partial(open_data, path)))
         draft.replace(path)
 
 

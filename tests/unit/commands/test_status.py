@@ -136,6 +136,6 @@ def test_the_client_command_holds_no_password_and_follows_slots_only_in_a_cluste
 
 def test_a_sentinel_is_talked_to_on_its_own_port_and_a_pipe_gets_no_terminal() -> None:
     command = exec_command(access(SENTINEL), SENTINEL.node("sentinel-2"), "app", [], terminal=False)
-    assert command[2] == "-i"
+    assert command[command.index("exec") + 1] == "-i"
     assert command[command.index("-p") + 1] == "26379"
     assert command[command.index("--user") + 1] == "app"
