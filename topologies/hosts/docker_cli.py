@@ -1,7 +1,11 @@
-"""The only place that builds a `docker` command line."""
+"""Keeps the Docker settings of the user's shell from the `docker` command and from Pulumi's provider."""
 
 import os
+from collections.abc import Iterable
 
+from docker.context import ContextAPI
+
+from topologies.errors import InvalidInput
 from topologies.hosts.docker_client import address_of, is_local
 from topologies.spec.host_names import LOCAL_HOST
 
@@ -19,3 +23,19 @@ def docker_command(host: str = LOCAL_HOST) -> list[str]:
     kept = KEPT if is_local(address) else (*KEPT, *KEPT_FOR_TCP)
     unset = [word for name in sorted(os.environ) if name.startswith("DOCKER_") and name not in kept for word in ("-u", name)]
     return [*(("env", *unset) if unset else ()), "docker", "--host", address]
+
+
+def require_no_other_context(hosts: Iterable[str]) -> None:
+    """Raises InvalidInput when DOCKER_CONTEXT names another engine than one of `hosts`, given as to `docker_client`.
+
+    Pulumi's provider prefers that variable even to a host that it is given, and nothing else here follows it.
+    """
+    if not (name := os.environ.get("DOCKER_CONTEXT")):
+        return
+    context = ContextAPI.get_context(name) if name != "default" else None  # the provider knows stored contexts only
+    for address in map(address_of, hosts):
+        if context is None or context.Host != address:
+            raise InvalidInput(
+                f"DOCKER_CONTEXT is {name}, which Pulumi would use instead of the Docker engine at {address}; run `unset "
+                "DOCKER_CONTEXT`, and set DOCKER_HOST if you mean another engine"
+            )

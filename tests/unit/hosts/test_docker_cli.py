@@ -1,5 +1,7 @@
 """The `docker` command gets the engine of the toolkit, and no variable of the user's shell that changes what it does."""
 
+import hashlib
+import json
 import os
 import re
 import subprocess
@@ -7,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from topologies.hosts.docker_cli import docker_command
+from topologies.errors import InvalidInput
+from topologies.hosts.docker_cli import docker_command, require_no_other_context
 from topologies.paths import PACKAGE
 from topologies.spec.host_names import LOCAL_HOST
 
@@ -37,3 +40,20 @@ def test_docker_sees_the_engine_and_its_certificates_only(
 def test_no_other_module_builds_a_docker_command() -> None:
     building = [path.name for path in PACKAGE.rglob("*.py") if re.search(r'"docker",\s+"(run|exec|inspect)"', path.read_text())]
     assert building == []
+
+
+def test_a_context_must_name_the_engine_that_is_used(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "config.json").write_text("{}")
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    stored = tmp_path / "contexts" / "meta" / hashlib.sha256(b"desktop").hexdigest()
+    stored.mkdir(parents=True)
+    endpoint = {"Host": "unix:///desktop.sock", "SkipTLSVerify": False}
+    (stored / "meta.json").write_text(json.dumps({"Name": "desktop", "Metadata": {}, "Endpoints": {"docker": endpoint}}))
+    monkeypatch.setenv("DOCKER_CONTEXT", "desktop")
+    monkeypatch.setenv("DOCKER_HOST", "unix:///desktop.sock")
+    require_no_other_context([LOCAL_HOST])
+    with pytest.raises(InvalidInput, match="instead of the Docker engine at ssh://a"):
+        require_no_other_context([LOCAL_HOST, "ssh://a"])
+    monkeypatch.delenv("DOCKER_HOST")
+    with pytest.raises(InvalidInput, match="unset DOCKER_CONTEXT"):
+        require_no_other_context([LOCAL_HOST])
