@@ -1,0 +1,28 @@
+"""The verdicts of restores and verifications say what they did not compare."""
+
+import pytest
+
+from topologies.backup.restore_by_files import FileRestoreResult
+from topologies.commands import backup, replay, restore
+from topologies.data.copy.run import CopyResult
+from topologies.data.digest import Comparison
+
+PARTLY = Comparison((), compared=7, left_out=1, certain=True, left_out_fields=2)
+REHEARSED = {
+    "id": "b", "keys": 8, "up_seconds": 1, "rto_seconds": 2, "digest_keys": 7, "digest_left_out_keys": 1,
+    "digest_left_out_fields": 2,
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    "show",
+    [
+        pytest.param(lambda: restore.show(FileRestoreResult("b", "shop", {}, comparison=PARTLY)), id="by files"),
+        pytest.param(lambda: replay.show(CopyResult(8, 80, 1, 2, 3, 4, PARTLY, resumed=False), "shop"), id="by copy"),
+        pytest.param(lambda: print(backup.digest_outcome(PARTLY)), id="verify"),
+        pytest.param(lambda: backup.show_rehearsal(REHEARSED, as_json=False), id="rehearse"),
+    ],
+)
+def test_keys_and_fields_that_were_left_out_are_counted(show, capsys):
+    show()
+    assert "not compared: 1 key and 2 hash fields" in " ".join(capsys.readouterr().out.split())
