@@ -92,6 +92,17 @@ def test_so_it_does_with_plain_pulumi_and_nothing_stands_in_the_clear(stack: Sta
     stack.preview("--expect-no-changes").ok()
 
 
+def test_the_record_of_an_earlier_down_does_not_count_for_a_stack_that_only_lost_its_containers(stack: Stack) -> None:
+    config(stack, "set", "users.later", REPORTS)
+    stack.up().ok()
+    before = stack.outputs()["credentials"]
+    for container in stack.containers():
+        container.remove(force=True)
+    assert "gets new ones" not in stack.script("up").ok().text
+    assert stack.outputs()["credentials"] == before
+
+
 def test_deleting_the_data_deletes_its_passwords(stack: Stack) -> None:
+    stack.container("node-1").remove(force=True)  # Pulumi must not stumble over that
     stack.script("down", "--data", "delete").ok()
     assert (stack.volumes(), tags(stack)) == ([], {})

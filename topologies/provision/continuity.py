@@ -23,40 +23,54 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
     stack = args.plan.stack
     name = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
     home = PulumiStack(name, Path.cwd())
-    is_down = not args.existing and (args.has_kept_data or settings is not None)
-    record = _record(home, stack) if is_down else None
     args = replace(args, pulumi_stack=name)
     if settings is not None:
         values = {key: SECRET if _is_secret(key) else value for key, value in settings.items()}
-        if reason := deployed_settings.refusal(stack, values, deployed_settings.of_record(home, record)):
-            raise InvalidInput(reason)
-        if record and (record.engines == (LOCAL_HOST,)) == bool(args.plan.spec.hosts):
-            raise InvalidInput(
-                f"stack {stack} cannot change between one Docker engine and several hosts: it would start without the data that "
-                f"it has kept. Set `hosts` back, or leave that data behind: {kept.removal_command(stack)} --stack {stack}"
-            )
         args = replace(args, settings=Deployed(values=values, file=stack_config.file_id(stack)))
-    return replace(args, kept_secrets=_secrets(home, stack, record)) if is_down and args.has_kept_data else args
+    if args.existing or not (args.has_kept_data or args.settings):
+        return args
+    record, in_state = _remains(home, stack, args.has_kept_data)
+    if kept.CONVERGENCE_TYPE in in_state:  # only its containers were removed; a record is from an earlier `down`
+        return args
+    has_passwords = kept.CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
+    if record and args.settings and not has_passwords:
+        _require_same_stack(home, args, args.settings.values, record)
+    if args.has_kept_data and not (record or has_passwords):
+        pulumi.log.warn(
+            f"this Pulumi stack has no passwords for the kept data of stack {stack}, so it gets new ones, and with TLS a new "
+            "certificate authority; give applications the new output `connection`"
+        )
+    return replace(args, kept_secrets=_secrets(home, stack, record)) if record and args.has_kept_data else args
 
 
-def _record(home: PulumiStack, stack: str) -> kept.Kept | None:
+def _remains(home: PulumiStack, stack: str, has_kept_data: bool) -> tuple[kept.Kept | None, frozenset[str]]:
+    """The record of a stack without containers, and the types of its resources that are still in the state."""
+    if not home.is_callable:
+        return None, frozenset()
     try:
-        return kept.read_record(home, stack) if home.is_callable else None
+        record = kept.read_record(home, stack)
     except NoStack:  # an inline program does not get the backend of its workspace
-        return None
+        return None, frozenset()
+    return record, kept.types_in_state(home, stack) if record or has_kept_data else frozenset()
+
+
+def _require_same_stack(home: PulumiStack, args: TopologyArgs, settings: Settings, record: kept.Kept) -> None:
+    """What `CredentialsProvider` checks while a stack is up."""
+    stack = args.plan.stack
+    if reason := deployed_settings.refusal(stack, settings, deployed_settings.of_record(home, record)):
+        raise InvalidInput(reason)
+    if (record.engines == (LOCAL_HOST,)) == bool(args.plan.spec.hosts):
+        raise InvalidInput(
+            f"stack {stack} cannot change between one Docker engine and several hosts: it would start without the data that "
+            f"it has kept. Set `hosts` back, or leave that data behind: {kept.removal_command(stack)} --stack {stack}"
+        )
 
 
 def _is_secret(key: str) -> bool:
     return pulumi.runtime.config.is_config_secret(f"{pulumi.get_project()}:{key}")
 
 
-def _secrets(home: PulumiStack, stack: str, record: kept.Kept | None) -> dict[str, Any]:
-    if record is None:
-        pulumi.log.warn(
-            f"this Pulumi stack has no passwords for the kept data of stack {stack}, so it gets new ones, and with TLS a new "
-            "certificate authority; give applications the new output `connection`"
-        )
-        return {}
+def _secrets(home: PulumiStack, stack: str, record: kept.Kept) -> dict[str, Any]:
     try:
         return kept.decrypt(home, record)
     except ToolkitError as error:

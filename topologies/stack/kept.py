@@ -71,6 +71,19 @@ def records_in_state(exported: Mapping[str, Any]) -> Iterator[tuple[Kept, bool]]
         yield record, inventory["spec"]["data"]["on_destroy"] == "keep"
 
 
+def types_in_state(home: PulumiStack, stack: str) -> frozenset[str]:
+    """The types of the resources that a stack has in the state."""
+    resources = (json.loads(home.run("stack", "export")).get("deployment") or {}).get("resources") or ()
+    parents = {resource["parent"] for resource in resources if _stack_of(resource) == stack}
+    return frozenset(resource["type"] for resource in resources if resource.get("parent") in parents)
+
+
+def _stack_of(resource: Mapping[str, Any]) -> str | None:
+    if resource["type"] == CONVERGENCE_TYPE:
+        return str(resource["outputs"]["inventory"]["stack"])
+    return resource["inputs"].get("stack") if resource["type"] == CREDENTIALS_TYPE else None
+
+
 def keep(home: PulumiStack, only: str | None = None) -> None:
     """Write the records of the stacks that are about to be destroyed, or `only` of one."""
     for record, keeps_data in records_in_state(json.loads(home.run("stack", "export"))):
