@@ -202,6 +202,9 @@ class ConvergenceProvider(ResourceProvider):
         return DiffResult(changes=changed or bool(_olds.get("drift")) or _is_unfinished(_news) or _has_problems(_news))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
+        named = {**_olds, "pulumi_stack": _news.get("pulumi_stack")}
+        if named["pulumi_stack"] != _olds.get("pulumi_stack") and not self.diff(_id, named, _news).changes:
+            return UpdateResult(outs=named)  # the first update after an earlier release leaves the servers alone
         return UpdateResult(outs=_converged(_olds, _news))
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
@@ -221,6 +224,38 @@ class ConvergenceProvider(ResourceProvider):
         known = {name: value for name, value in props.items() if name != "drift"}
         found = describe_drift(_access(props))
         return ReadResult(id_, {**known, "drift": list(found)} if found else known)
+
+
+class PrimaryProvider(ResourceProvider):
+    """The `node` of a plain replication that its URL leads to; see `converge/hand_back.py`.
+
+    Inputs: `stack` (secret), JSON with `inventory` and `credentials`; the names of the data `nodes`, and the ids of their
+    `containers`. A primary hands over when its container is replaced, and gets its role back here. Other changes of primary are
+    left alone: a switchover publishes its own result (`provision/publishing.py`).
+    """
+
+    def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
+        return CheckResult({**_news, "has_new_containers": _olds.get("containers") != _news["containers"]}, [])
+
+    def create(self, props: dict[str, Any]) -> CreateResult:
+        return CreateResult(id_="primary", outs=_published(None, props))
+
+    def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
+        if _olds["node"] not in _news["nodes"]:
+            return DiffResult(changes=True)
+        # A preview does not know new ids. It shows no change, because the node stays the same.
+        is_known = all(isinstance(value, str) for value in (_news["stack"], _news["containers"]))
+        return DiffResult(changes=is_known and _news["has_new_containers"])
+
+    def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
+        return UpdateResult(outs=_published(_olds["node"], _news))
+
+
+@with_own_commands
+def _published(before: str | None, props: dict[str, Any]) -> dict[str, Any]:
+    from topologies.converge.hand_back import node_to_publish  # noqa: PLC0415
+
+    return {"node": node_to_publish(_access(json.loads(props["stack"])), before, lambda line: print(line, flush=True))}
 
 
 class ClosingProvider(ResourceProvider):
@@ -298,11 +333,9 @@ def _restored(props: dict[str, Any]) -> str:
 
 def _has_problems(props: dict[str, Any]) -> bool:
     """Whether something is wrong with the running stack, which an update has to repair even if nothing else changes."""
-    from topologies.health.observation import observe  # noqa: PLC0415
-    from topologies.health.problems import find_problems  # noqa: PLC0415
+    from topologies.health.examination import needs_convergence  # noqa: PLC0415
 
-    access = _access(props)
-    return bool(find_problems(observe(access), access.inventory))
+    return needs_convergence(_access(props))
 
 
 def _is_unfinished(props: dict[str, Any]) -> bool:

@@ -7,8 +7,8 @@ import typer
 
 from topologies.commands._command import NewStackOption, new_app
 from topologies.provision.bring_up import bring_up
+from topologies.provision.bring_up_program import bring_up_program
 from topologies.stack import other_project
-from topologies.stack.pulumi import run_in_other_project
 
 app = new_app()
 
@@ -17,5 +17,5 @@ app = new_app()
 def main(context: typer.Context, stack: NewStackOption) -> int:
     """Bring a stack up; other options go to `pulumi up`."""
     if other_project.is_meant():
-        return run_in_other_project(["up", *context.args])
+        return bring_up_program(context.args)
     return bring_up(stack, context.args)

@@ -3,29 +3,27 @@
 from collections.abc import Callable, Mapping, Sequence
 
 import docker
-from docker.errors import APIError
 
-from topologies.converge.converge import converge
-from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, Unreachable
+from topologies.errors import ExitCode, InvalidInput, ToolkitError, Unreachable
+from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import clients_or_errors, docker_client, use_no_certificates
 from topologies.hosts.images import copy_image
 from topologies.hosts.swarm import await_leader
 from topologies.monitoring.shared_container import page_directions
 from topologies.paths import PROJECT_FOLDER
 from topologies.plan.nodes import CLIENT_IMAGE, image_of
+from topologies.provision.healing import finish_healing, heal
 from topologies.provision.old_copies import delete_old_copies, require_no_old_copies
 from topologies.provision.recovery import (
     StackState,
-    labels_of,
     open_engines,
-    parse_state,
     recover,
     remove_unknown,
     require_same_machines,
-    stopped_containers,
 )
 from topologies.provision.removals import may_go_on
 from topologies.spec.fields_and_defaults import HostSpec, Spec
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack import deployed_settings, pulumi, stack_config
 from topologies.stack.absent_hosts import absent_hosts, leave_out
@@ -49,6 +47,7 @@ def bring_up(stack: str, options: Sequence[str] = ()) -> int:
         if stack_config.create(stack):
             _report(f"created {stack_config.GENERATED}/{stack_config.file_name(stack)}")
         spec = stack_config.read_spec(stack, stack_config.settings(stack))
+        require_no_other_context([host.docker for host in spec.hosts.values()] or [LOCAL_HOST])
         if not may_go_on(stack, spec, options):
             _report("nothing was changed")
             return ExitCode.INTERRUPTED
@@ -61,19 +60,15 @@ def bring_up(stack: str, options: Sequence[str] = ()) -> int:
         require_same_machines(stack, state, spec.hosts)
         _clean_newcomers(stack, spec, state)
         engines = open_engines(stack, state)
-        stopped = _stopped(engines, state)
-        existing = _start(engines, stack, stopped)
-        refresh = ["--refresh"] if len(existing) < len(stopped) else []
+        heal(stack, state, engines, _report)
         # A preview that nobody answers would only double the time: what cannot work is refused before the first change all the
         # same. The outputs are a hundred lines for programs; people use the commands named below.
-        arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *refresh, *state.options, *options]
+        arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
         code = pulumi.run_in_terminal(arguments, stack, pulumi.ONE_STATE_WRITE if _is_found_by_labels(spec, state) else None)
-        if code == ExitCode.OK and existing and not absent:
-            converge(pulumi.load_access(stack), report=_report)
         if code == ExitCode.OK and spec.hosts and not absent:
             delete_old_copies(stack, _present_hosts(spec), state.volumes, _report)
-        if code == ExitCode.OK and existing:
-            _require_running(stack)
+        if code == ExitCode.OK:
+            finish_healing(state, engines, _report, lambda: [pulumi.load_access(stack)])
     if finish(code, "up", stack) == ExitCode.OK and absent:
         _report(f"host {' and '.join(absent)} was left as it is: run `make up STACK={stack}` again when it answers")
         return ExitCode.MISSED
@@ -106,17 +101,6 @@ def _is_found_by_labels(spec: Spec, state: StackState) -> bool:
 def _present_hosts(spec: Spec) -> dict[str, docker.DockerClient]:
     """A client for each host of the spec that answers; a drained one may be off."""
     return {name: docker_client(host.docker) for name, host in spec.hosts.items() if name not in absent_hosts()}
-
-
-def _stopped(engines: Sequence[docker.DockerClient], state: StackState) -> tuple[str, ...]:
-    return stopped_containers(state, {entry["Id"] for engine in engines for entry in engine.api.containers()})
-
-
-def _require_running(stack: str) -> None:
-    """Raises CheckFailed when a container could not be started again."""
-    state = parse_state(pulumi.export(stack), absent_hosts())
-    if stopped := _stopped(open_engines(stack, state), state):
-        raise CheckFailed(f"{', '.join(stopped)} of stack {stack} could not be started, for the reason above")
 
 
 def finish(code: int, task: str, stack: str) -> int:
@@ -216,23 +200,3 @@ def _create_in_backend(stack: str) -> None:
         if stack_config.remove_salt(stack):
             _report(f"the backend has no stack {stack}; it is created with the current passphrase")
         pulumi.query(["stack", "select", "--create"], stack)
-
-
-def _start(engines: Sequence[docker.DockerClient], stack: str, names: Sequence[str]) -> tuple[str, ...]:
-    """Start containers that were stopped; returns those that exist. `pulumi up --refresh` creates the others again."""
-    existing = {
-        entry["Names"][0].lstrip("/"): (engine, entry["Id"])
-        for engine in engines
-        for entry in engine.api.containers(all=True, filters=labels_of(stack))
-    }
-    for name in names:
-        if name in existing:
-            _report(f"starting {name}, which was stopped")
-            engine, container = existing[name]
-            try:
-                engine.api.start(container)
-            except APIError as error:  # its host has left the swarm, or somebody has its port; a drained host needs no start
-                _report(f"{name} does not start: {error.explanation or error}")
-        else:
-            _report(f"{name} is gone; Pulumi reads what exists and creates it again")
-    return tuple(name for name in names if name in existing)

@@ -17,6 +17,7 @@ from topologies.byte_sizes import MIB, format_bytes
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.health.container_comparison import FIXED, declared_container, live_container
 from topologies.hosts.agent_engine import this_engine
+from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import address_of, clients_of, is_local
 from topologies.hosts.engine_state import EngineState, joined, read_state
 from topologies.hosts.host_network import has_address, listening
@@ -286,6 +287,7 @@ def _listed(hosts: Collection[str]) -> str:
 
 def _engines(stack: str, spec: Spec, absent: Collection[str]) -> dict[str, docker.DockerClient]:
     """A client for each host of a spec. Raises Unreachable when one does not answer that is not known to be absent."""
+    require_no_other_context([host.docker for host in spec.hosts.values()] or [LOCAL_HOST])
     if not spec.hosts:
         require_this_engine(pulumi.Config("docker").get("host"), "the setting docker:host of this Pulumi stack")
     try:

@@ -16,6 +16,7 @@ from topologies.converge.temporary_replicas import temporary_primaries
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import Observation, look
 from topologies.health.shards import live_shards
+from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
@@ -33,6 +34,7 @@ from topologies.provision.recovery import (
     volumes_of,
 )
 from topologies.servers.node_connections import Fleet
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import kept, other_project, pulumi, stack_config
 from topologies.stack.lock import UPDATE, alone
 from topologies.stack.stack_tags import PulumiStack
@@ -54,6 +56,7 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
     with alone(stack, UPDATE):
         if pulumi.exists(stack):
             take_over_settings(stack, lambda line: print(f"down: {line}"))
+            require_no_other_context(_declared_engines(stack))
             state = recover(stack, keeps_data=data == "keep")
             engines = open_engines(stack, state)
             if not state.engines:
@@ -82,6 +85,14 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
     return ExitCode.OK
 
 
+def _declared_engines(stack: str) -> list[str]:
+    try:
+        hosts = stack_config.read_spec(stack, stack_config.settings(stack)).hosts
+    except InvalidInput:  # a stack goes down without its spec, too
+        hosts = {}
+    return [host.docker for host in hosts.values()] or [LOCAL_HOST]
+
+
 def take_down_other_program(data: Data, options: Sequence[str] = ()) -> int:
     """The same for everything that the Pulumi program of another project has made."""
     state = pulumi.state_of_program()
@@ -94,6 +105,7 @@ def take_down_other_program(data: Data, options: Sequence[str] = ()) -> int:
 
 
 def _destroy_program(home: PulumiStack, created: Created, data: Data, options: Sequence[str]) -> int:
+    require_no_other_context(created.engines)
     engines = [docker_client(address) for address in created.engines]
     for stack in created.owners:
         require_complete_source(stack)

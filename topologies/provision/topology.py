@@ -34,6 +34,7 @@ from topologies.providers import (
 from topologies.provision.config_volume import config_files, digest
 from topologies.provision.docker_hosts import HostResources, delayed, host_resources, stack_network
 from topologies.provision.node_container import container_revision, data_volume, node_container
+from topologies.provision.primary import published_primary
 from topologies.servers.tls_handshake import fingerprint
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
@@ -208,21 +209,7 @@ class Topology(pulumi.ComponentResource):
     def __init__(self, name: str, args: TopologyArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(COMPONENT_TYPE, name, None, opts)
         plan = args.plan
-        credentials = Credentials(
-            plan.resource_name("credentials"),
-            plan.stack,
-            user_names(plan.spec),
-            args.rotations.for_passwords,
-            {
-                "docker_hosts": {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
-                "agent_engine": dict(args.agent_engine),
-                "settings": args.settings and args.settings.model_dump_json(),
-                "kept": args.kept("passwords", "valid", "logins"),
-            },
-            pulumi.ResourceOptions(parent=self, additional_secret_outputs=["passwords", "valid"]),
-        )
-        if (settings := args.settings) and not pulumi.runtime.is_dry_run():
-            credentials.id.apply(lambda _id: note_base(plan.stack, settings.values))  # the state has them from here on
+        credentials = _credentials(args, self)
         passwords, logins = credentials.passwords, credentials.logins
         hosts = host_resources(plan, args.absent, credentials, self)
         positions = {container: position for position, container in enumerate(args.existing, start=1)}
@@ -298,7 +285,8 @@ class Topology(pulumi.ComponentResource):
             pulumi.ResourceOptions(parent=self, depends_on=containers),
         )
         _back_up(plan, hosts, network, of_agent, configurations, convergence, credentials, self)
-        self.inventory = pulumi.Output.all(first.image.image_id, convergence.version, ca, shown, logins).apply(
+        primary = published_primary(plan, stack, containers, convergence, self)
+        self.inventory = pulumi.Output.all(first.image.image_id, convergence.version, ca, shown, logins, primary).apply(
             lambda known: outputs.inventory(plan, *known)
         )
         last: pulumi.Resource = convergence
@@ -313,10 +301,30 @@ class Topology(pulumi.ComponentResource):
         _watch(plan, self.inventory, passwords, convergence, self)
         self.credentials = pulumi.Output.secret(passwords)
         # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
-        ready = pulumi.Output.all(passwords, ca, last.urn)
-        self.connection = pulumi.Output.secret(ready.apply(lambda known: outputs.connection(plan, *known[:2])))
+        ready = pulumi.Output.all(passwords, ca, primary, last.urn)
+        self.connection = pulumi.Output.secret(ready.apply(lambda known: outputs.connection(plan, *known[:3])))
         self.network = last.urn.apply(lambda _urn: plan.network)
         self.register_outputs({"inventory": self.inventory, "credentials": self.credentials, "connection": self.connection})
+
+
+def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
+    plan = args.plan
+    credentials = Credentials(
+        plan.resource_name("credentials"),
+        plan.stack,
+        user_names(plan.spec),
+        args.rotations.for_passwords,
+        {
+            "docker_hosts": {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
+            "agent_engine": dict(args.agent_engine),
+            "settings": args.settings and args.settings.model_dump_json(),
+            "kept": args.kept("passwords", "valid", "logins"),
+        },
+        pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),
+    )
+    if (settings := args.settings) and not pulumi.runtime.is_dry_run():
+        credentials.id.apply(lambda _id: note_base(plan.stack, settings.values))  # the state has them from here on
+    return credentials
 
 
 def _at_gates(
