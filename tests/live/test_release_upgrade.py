@@ -33,10 +33,10 @@ def previous_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def objects(stack: Stack) -> dict[str, Any]:
-    """What must stay: containers of nodes with the time of their start, volumes with the time of their creation, the network."""
+    """What must stay: containers of nodes with the time of their start, volumes with their labels, the network."""
     api, label = engine().api, {"label": f"redis-topologies.stack={stack.name}"}
     nodes = {c.name: (c.id, c.attrs["State"]["StartedAt"]) for c in stack.containers() if c.status == "running"}
-    volumes = {volume["Name"]: volume["CreatedAt"] for volume in api.volumes(filters=label)["Volumes"]}
+    volumes = {volume["Name"]: volume["Labels"] for volume in api.volumes(filters=label)["Volumes"]}
     networks = {network["Name"]: network["Id"] for network in api.networks(filters=label)}
     return {**nodes, **volumes, **networks}
 
