@@ -107,11 +107,6 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = ())
     return StackState(pending, ids, running, engines, absent, next(filter(None, noted), {}), volumes, objects, publishes)
 
 
-def stopped_containers(state: StackState, running: Collection[str]) -> tuple[str, ...]:
-    """Names of containers that should be running and whose ids are not among `running`."""
-    return tuple(sorted(name for container, name in state.running.items() if container not in running))
-
-
 @dataclass(frozen=True)
 class StackObject:
     """A container or network that carries the labels of the stack and its owner.

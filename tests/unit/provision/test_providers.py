@@ -10,7 +10,7 @@ from topologies.converge import scaling, without_hosts
 from topologies.converge.converge import ConvergeResult
 from topologies.converge.leaving_nodes import Change
 from topologies.errors import CheckFailed
-from topologies.health import observation
+from topologies.health import examination
 from topologies.health.observation import NodeState
 from topologies.providers import ConvergenceProvider, CredentialsProvider, change_of
 from topologies.stack import parent_process
@@ -36,7 +36,9 @@ def running(monkeypatch: pytest.MonkeyPatch) -> dict[str, NodeState]:
         inventory = inventory_of(topology)
         states = formed(inventory) if topology == "cluster" else {"node-1": primary("node-1")}
         nodes |= states
-    monkeypatch.setattr(observation, "observe", lambda access: observed(access.inventory, nodes))
+    monkeypatch.setattr(examination, "look", lambda _fleet, inventory: observed(inventory, nodes))
+    monkeypatch.setattr(examination, "settings_drift", lambda *_: ())
+    monkeypatch.setattr(examination, "container_drift", lambda _: ())
     return nodes
 
 
@@ -134,3 +136,10 @@ def test_errors_of_an_update_name_the_commands_of_an_installed_package(monkeypat
         monkeypatch.setattr(providers, "IS_CHECKOUT", is_checkout)
         with pytest.raises(CheckFailed, match=f"run `{command}`"):
             fail()
+
+
+def test_a_stack_of_an_earlier_release_learns_its_pulumi_stack_without_a_convergence(monkeypatch):
+    monkeypatch.setattr(scaling, "reshape", lambda *_: pytest.fail("the servers were touched"))
+    news = {**props(), "pulumi_stack": "organization/shop/dev"}
+    assert changes(props(), news)
+    assert ConvergenceProvider().update("id", props(), news).outs == news

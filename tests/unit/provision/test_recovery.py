@@ -10,7 +10,7 @@ import pytest
 
 from topologies.errors import CheckFailed, Unreachable
 from topologies.provision import recovery
-from topologies.provision.recovery import StackObject, StackState, parse_state, stopped_containers, unknown_objects
+from topologies.provision.recovery import StackObject, StackState, parse_state, unknown_objects
 from topologies.spec.fields_and_defaults import HostSpec, Spec
 from topologies.stack import pulumi
 
@@ -54,14 +54,13 @@ def test_a_container_made_by_hand_under_a_known_name_is_left_over() -> None:
     assert unknown_objects((impostor,), StackState((), frozenset({"abc"}))) == (impostor,)
 
 
-def test_containers_that_should_run_and_do_not_are_named_and_the_carrier_is_not() -> None:
+def test_containers_that_should_run_are_named_and_the_carrier_is_not() -> None:
     def container(name: str, **inputs: object) -> dict[str, object]:
         return {"type": "docker:index/container:Container", "id": f"{name}-id", "inputs": {"name": name, **inputs}}
 
     resources = [container("redis-x-node-1"), container("redis-x-node-2"), container("redis-x-carrier", mustRun=False)]
     state = parse_state({"deployment": {"resources": resources}})
-    assert stopped_containers(state, {"redis-x-node-1-id"}) == ("redis-x-node-2",)
-    assert stopped_containers(state, {"redis-x-node-1-id", "redis-x-node-2-id"}) == ()
+    assert sorted(state.running.values()) == ["redis-x-node-1", "redis-x-node-2"]
 
 
 def test_the_state_names_the_engines_of_a_stack_on_several_hosts() -> None:
