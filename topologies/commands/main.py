@@ -57,7 +57,9 @@ GROUPS = {
         "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --from latest --replace",)),
         "archive": Listed("Show and restore points in time.", ("ranges --stack cluster",)),
         "migrate": Listed("Move in from a running Redis without downtime.", ("plan --from redis://10.0.0.5:6379 --to shop",)),
-        "replay": Listed("Load RDB files into a stack.", ("--help",)),
+        "replay": Listed(
+            "Load RDB or append-only files into a stack.", ("--stack single dump.rdb", "--stack single --replace /var/lib/redis")
+        ),
         "digest": Listed("Compute a fingerprint of all data.", ("--stack cluster",)),
     },
     "Test": {

@@ -136,11 +136,6 @@ def _refused_certificate(address: str, error: str) -> str:
     return f"the certificate of the Docker engine at {address} was not accepted ({reason}): {remedy}"
 
 
-def docker_command(host: str) -> list[str]:
-    """How the command line of Docker begins for a host, given like that of `docker_client`."""
-    return ["docker"] if host == LOCAL_HOST else ["docker", "--host", host]
-
-
 def clients_of(hosts: "Mapping[str, HostSpec]") -> dict[str, docker.DockerClient]:
     """A client for each host of a spec, by name; without any, LOCAL_HOST alone. Raises Unreachable."""
     found = clients_or_errors(hosts)
