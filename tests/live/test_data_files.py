@@ -103,10 +103,15 @@ def test_a_late_load_holds_what_the_server_held(form, source, image, tmp_path):
 
 @pytest.mark.parametrize(
     ("data", "keys"),
-    [(SET, {b"other"}), (RDB + SET, {b"key", b"other"}), (RDB + b"0123abcd" * 5, {b"key"})],
-    ids=["commands", "preamble", "output of redis-cli"],
+    [
+        (SET, {b"other"}),
+        (RDB + SET, {b"key", b"other"}),
+        (RDB + b"0123abcd" * 5, {b"key"}),
+        (encode_command(b"CLUSTER", b"SETSLOT", b"1", b"STABLE") + SET, {b"other"}),
+    ],
+    ids=["commands", "preamble", "output of redis-cli", "cluster command"],
 )
-def test_files_of_old_servers_and_tools_are_loaded(data, keys, image, tmp_path):
+def test_files_of_other_servers_and_tools_are_loaded(data, keys, image, tmp_path):
     (tmp_path / "data").write_bytes(data)
     assert load(tmp_path / "data", image)[0].keys() == keys
 
