@@ -132,18 +132,15 @@ def test_a_killed_rotation_locks_nobody_out_and_the_next_call_continues(stack: S
 
 @pytest.mark.full
 @pytest.mark.parametrize("what", ["passwords", "ca"])
-def test_a_node_that_was_down_at_the_end_of_a_grace_period_rejoins_by_itself(stack: Stack, what: str) -> None:
+def test_a_node_that_was_down_at_the_end_of_a_grace_period_is_started_and_rejoins(stack: Stack, what: str) -> None:
     former = stack.access()
     command = [sys.executable, "scripts/rotate.py", "--stack", stack.name, what, "--grace", "15s"]
     with subprocess.Popen(command, cwd=ROOT, env=stack.env, stderr=subprocess.PIPE, text=True) as rotation:
         wait_until("the grace period", lambda: "" if "ends" in stack.stack_file.read_text() else "not begun", 90)
         stack.container("node-2").kill()
         said = rotation.communicate()[1]
-    assert rotation.returncode == ExitCode.BROKEN, said
-    assert "node-2 does not start" in said
-    stack.container("node-2").start()
+    assert rotation.returncode == ExitCode.OK, said
     stack.wait_healthy(stack.access(), UP_SECONDS)
-    stack.script("rotate", "--if-due").ok()
     access = stack.access()
     assert logins(access, former) == [(True, False)] * 2
     assert access.inventory.ca.count(PEM_END) == 1
