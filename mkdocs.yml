@@ -50,8 +50,10 @@ nav:
       - Repair: guide/repair.md
       - Tuning: guide/tuning.md
   - Keep the data:
+      - State, and what to back up: state.md
       - Backups: guide/backup.md
       - Point-in-time recovery: guide/point-in-time.md
+      - Load files of any Redis: guide/replay.md
       - Compare data: guide/digest.md
   - Prove it:
       - Drills: guide/drills.md
