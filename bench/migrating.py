@@ -15,7 +15,8 @@ from topologies.data.scratch_content import snapshot_file
 from topologies.errors import Unreachable
 from topologies.migration.abandon import abandon
 from topologies.migration.run import copy_source
-from topologies.migration.source import Login, Source, SourceAddress, find_source
+from topologies.migration.source import Source, SourceAddress, find_source
+from topologies.migration.source_server import Login
 from topologies.migration.target import source_as_target
 from topologies.servers.connect import open_client
 from topologies.stack.inventory import Access, Credentials

@@ -17,7 +17,8 @@ from topologies.errors import CheckFailed
 from topologies.migration import relay
 from topologies.migration.cut_over import cut_over
 from topologies.migration.run import copy_source
-from topologies.migration.source import Login, SourceAddress, find_source
+from topologies.migration.source import SourceAddress, find_source
+from topologies.migration.source_server import Login
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import endpoint
 

@@ -16,7 +16,7 @@ from tests.live.migrating import migrate
 from tests.live.moving_load import Connect, MovingLoad
 from tests.live.plain_source import plain_source
 from tests.live.test_migrate_sources import SENTINEL, await_source, container
-from topologies.migration.source import Login
+from topologies.migration.source_server import Login
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 

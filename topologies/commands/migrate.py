@@ -10,15 +10,18 @@ usage: scripts/migrate.py plan --from redis://USER@HOST:PORT [--to STACK]     lo
 A source can also be a stack: --from stack:NAME.
 
 The password of the source comes from REDIS_SOURCE_PASSWORD, from --password-file or from a prompt, never from the command line.
+Sentinels with another password than their servers get it from REDIS_SENTINEL_PASSWORD.
 """
 
 import getpass
 import os
+import shlex
+import ssl
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Annotated, get_args
 
@@ -27,21 +30,25 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, given_stack_name, make_console, new_app, print_json, stack_name
-from topologies.errors import InvalidInput, UsageError
+from topologies.errors import CheckFailed, InvalidInput, ToolkitError, UsageError
 from topologies.migration.abandon import abandon
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
 from topologies.migration.fitting_spec import fitting_spec, unfit
-from topologies.migration.flows import Report, Say, Status
-from topologies.migration.run import copy_source
-from topologies.migration.source import Login, LoginRefused, Source, SourceAddress, find_source, system_certificates
+from topologies.migration.flows import Report, Say, Status, now_ms
+from topologies.migration.obstacles import foresee_detours, foresee_refusals
+from topologies.migration.run import copy_source, foresee_stack_problems
+from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
+from topologies.migration.source_server import Login, LoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.paths import PROJECT_FOLDER
-from topologies.spec.fields_and_defaults import TopologyName
+from topologies.servers.connect import ForeignTls, foreign_encryption
+from topologies.spec.fields_and_defaults import Spec, TopologyName
 from topologies.stack import stack_config
 from topologies.stack.pulumi import load_access
 
 PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
+SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable
 STACK = "stack:"
 """Beginning of a source that is a stack."""
 SECONDS_BETWEEN_LINES = 5.0
@@ -67,6 +74,28 @@ AuthorityOption = Annotated[
     Path | None,
     typer.Option("--ca", metavar="FILE", help="The authority behind the source's certificate; default: public ones."),
 ]
+CertificateOption = Annotated[
+    Path | None, typer.Option("--cert", metavar="FILE", help="A client certificate, for a source that wants one.")
+]
+KeyOption = Annotated[
+    Path | None, typer.Option("--key", metavar="FILE", help="The key of the client certificate, unless it is in the same file.")
+]
+
+
+@dataclass(frozen=True)
+class LoginFiles:
+    """The files that the command line names for the login at the source."""
+
+    password: Path | None
+    authority: Path | None
+    certificate: Path | None
+    key: Path | None
+
+    @property
+    def options(self) -> str:
+        """As they are written on a command line, each after a space."""
+        named = {"--password-file": self.password, "--ca": self.authority, "--cert": self.certificate, "--key": self.key}
+        return "".join(f" {option} {shlex.quote(str(path))}" for option, path in named.items() if path)
 
 
 @app.command()
@@ -79,29 +108,47 @@ def plan(
     topology: Annotated[str | None, typer.Option(help="Another topology than that of the source, for example cluster.")] = None,
     password_file: PasswordOption = None,
     authority: AuthorityOption = None,
+    certificate: CertificateOption = None,
+    key: KeyOption = None,
 ) -> None:
-    """Look at the source. Writes configs/STACK.yaml, or compares it with the source when it exists; without --to, prints it."""
+    """Look at the source. Writes configs/STACK.yaml, or compares it with the source when it exists; without --to, prints it.
+
+    Ends with 10 when `run` would refuse the source.
+    """
     if topology not in (None, *get_args(TopologyName)):
         raise UsageError(f"--topology is {topology}; use {', '.join(get_args(TopologyName))}")
-    found = find(source, password_file, authority)
+    files = LoginFiles(password_file, authority, certificate, key)
+    found = find(source, files)
     facts = read_facts(found)
     console = make_console(stderr=True)
     console.print(describe_source(found, facts))
     if stack in stack_config.possible_stacks():
-        notes = tuple(unfit(facts, stack_config.read_spec(stack, stack_config.settings(stack))))
+        spec = stack_config.read_spec(stack, stack_config.settings(stack))
+        notes = (*unfit(facts, spec), *stack_problems(found, stack))
         console.print(f"stack {stack} has a spec already, which was compared with the source:")
     else:
         fitting = fitting_spec(facts, topology)
-        notes = fitting.notes
+        spec, notes = Spec.model_validate(fitting.data), fitting.notes
         if stack:
             path = stack_config.SPECS / f"{stack}.yaml"
-            (PROJECT_FOLDER / path).write_text(fitting.text)
+            (PROJECT_FOLDER / path).write_text(fitting.text, encoding="utf-8")
             console.print(f"wrote {path}:")
         sys.stdout.write(fitting.text)
-    for note in notes:
+    for note in (*notes, *foresee_detours(found, facts)):
         console.print(f"- {note}", style="yellow")
+    if refusals := [*foresee_refusals(found, facts, spec)]:
+        raise CheckFailed("\n  - ".join(("`run` would refuse this source:", *refusals)))
     if stack:
-        console.print(f"next: `make up STACK={stack}`, then `scripts/migrate.py run --from {source} --to {stack}`")
+        console.print(f"next: `make up STACK={stack}`, then `scripts/migrate.py run --from {source} --to {stack}{files.options}`")
+
+
+def stack_problems(source: Source, stack: str) -> list[str]:
+    """Why `run` would refuse a stack that is deployed already."""
+    try:
+        access = load_access(stack)
+    except ToolkitError:  # `make up` comes next, and reports what keeps it from deploying
+        return []
+    return [f"`run` would refuse the stack as it is now: {problem}" for problem in foresee_stack_problems(source, access)]
 
 
 def describe_source(source: Source, facts: SourceFacts) -> str:
@@ -122,20 +169,24 @@ def run(
     replace_data: Annotated[bool, typer.Option("--replace", help="Give up what the stack holds now.")] = False,
     again: Annotated[bool, typer.Option("--again", help="Copy everything once more instead of going on.")] = False,
     as_json: JsonOption = False,
+    certificate: CertificateOption = None,
+    key: KeyOption = None,
 ) -> None:
     """Copy everything while the source is in use, pass on what changes, and compare both. Ends when the stack is in sync."""
-    access, found = load_access(stack), find(source, password_file, authority)
+    access, found = load_access(stack), find(source, LoginFiles(password_file, authority, certificate, key))
     began = time.monotonic()
     with progress_output() as (say, report):
         status, compared = copy_source(found, access, replace_data, again, say, report)
     seconds = time.monotonic() - began
+    keys, fields = compared.left_out(now_ms())
     if as_json:
-        print_json({**asdict(status), "compared": compared.keys, "seconds": round(seconds, 3)})
+        left_out = {"keys_left_out": keys, "fields_left_out": fields}
+        print_json({**asdict(status), "compared": compared.keys, **left_out, "seconds": round(seconds, 3)})
         return
     make_console().print(
         f"stack {stack} holds what {found.primaries[0]} holds: {compared.keys:,} keys compared, after {seconds:.1f} s; "
-        f"{status.changes:,} changes were passed on meanwhile\nwhen your applications can reach the stack: "
-        f"`scripts/migrate.py cut-over --to {stack}`"
+        f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
+        f"when your applications can reach the stack: `scripts/migrate.py cut-over --to {stack}`"
     )
 
 
@@ -197,32 +248,54 @@ def show(done: Switch | None, result: str, as_json: bool) -> None:
             f"{result}\nwrites paused for {done.seconds * 1000:,.0f} ms: the last changes arrived after "
             f"{done.reached * 1000:,.0f} ms, and were compared after {done.compared * 1000:,.0f} ms\n"
             f"nothing was lost: {done.keys:,} keys were the same on both sides, and so were the {done.last_keys:,} that changed "
-            "until writes paused"
+            f"until writes paused\n{not_compared(done.keys_left_out, done.fields_left_out)}"
         )
 
 
-def find(url: str, password_file: Path | None, authority: Path | None) -> Source:
+def not_compared(keys: int, fields: int) -> str:
+    """What a verdict does not cover."""
+    counts = [f"{count:,} {what}" for count, what in ((keys, "keys"), (fields, "fields of hashes")) if count]
+    expiring = f"copied, but not compared: up to {' and '.join(counts)} that were about to expire\n" if counts else ""
+    return f"{expiring}neither copied nor compared: cached scripts, users, parameters, stream consumers that never got an entry"
+
+
+def find(url: str, files: LoginFiles) -> Source:
     """The source at an address; asks for the password when one is needed and none was given. Stacks have their own login."""
     if url.startswith(STACK):
         return stack_as_source(load_access(url.removeprefix(STACK)))
     address = SourceAddress.parse(url)
-    login = Login(address.user, _password(password_file), _certificates(authority, address))
+    login, sentinel_password = _login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
     try:
-        return find_source(address, login)
+        return find_source(address, login, sentinel_password)
     except LoginRefused as error:
         if login.password or not sys.stdin.isatty():
             raise LoginRefused(f"{error}; set {PASSWORD}, or name a file with --password-file") from None
-    return find_source(address, replace(login, password=getpass.getpass(f"password for {address.host}:{address.port}: ")))
+    password = getpass.getpass(f"password for {address.host}:{address.port}: ")
+    return find_source(address, replace(login, password=password), sentinel_password)
 
 
-def _password(file: Path | None) -> str:
-    return _read(file).removesuffix("\n") if file else os.environ.get(PASSWORD, "")
-
-
-def _certificates(file: Path | None, address: SourceAddress) -> str:
+def _login(address: SourceAddress, files: LoginFiles) -> Login:
+    password = _read(files.password).removesuffix("\n") if files.password else os.environ.get(PASSWORD, "")
+    if files.key and not files.certificate:
+        raise UsageError("--key is the key of a client certificate; name that with --cert")
     if not address.is_encrypted:
-        return ""
-    return _read(file) if file else system_certificates()
+        if files.certificate:
+            raise UsageError("--cert is for a source with TLS; begin the address with rediss://")
+        return Login(address.user, password)
+    ca = _read(files.authority) if files.authority else system_certificates()
+    certificate = "\n".join(_read(file) for file in (files.certificate, files.key) if file)
+    _require_readable(ca, "", f"{files.authority or 'the list of trusted certificates'} holds no certificate in PEM form")
+    _require_readable(ca, certificate, "--cert and --key are not a certificate and its unencrypted key in PEM form")
+    return Login(address.user, password, ca, certificate, is_private_ca=files.authority is not None)
+
+
+def _require_readable(ca: str, certificate: str, problem: str) -> None:
+    try:
+        if not ca.strip():
+            raise InvalidInput(problem)
+        foreign_encryption(ca, ForeignTls(certificate))
+    except (ssl.SSLError, TypeError) as error:  # TypeError: the text is not ASCII
+        raise InvalidInput(f"{problem}: {error}") from None
 
 
 def _read(file: Path) -> str:

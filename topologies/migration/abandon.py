@@ -14,7 +14,7 @@ from topologies.migration.return_risk import find_return_risk
 from topologies.migration.run import has_taken_over
 from topologies.servers.closed_for_restore import is_for_migration, is_given_up
 from topologies.stack.inventory import Access, Inventory
-from topologies.stack.lock import RESTORE, alone
+from topologies.stack.lock import MIGRATION, alone
 
 
 def abandon(access: Access) -> bool:
@@ -24,7 +24,7 @@ def abandon(access: Access) -> bool:
     the stack was emptied. Raises CheckFailed when there is nothing to give up.
     """
     inventory = access.inventory
-    with alone(inventory.stack, RESTORE):
+    with alone(inventory.stack, MIGRATION):
         record = read_record(inventory.stack)
         refuse_during_return(record, inventory.stack)
         if record and record.state == "moved":

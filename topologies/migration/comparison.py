@@ -4,6 +4,7 @@ import os
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from dataclasses import dataclass
 from functools import partial, reduce
 from operator import add
 
@@ -15,6 +16,26 @@ from topologies.migration.stream_commands import Key
 BREATH_SECONDS = 0.5
 CALL_MS = 100
 """Neither side has clients that would wait."""
+
+
+@dataclass(frozen=True)
+class Compared:
+    """Comparisons that have found no difference: one of all keys, then others of the keys that changed."""
+
+    comparisons: tuple[Comparison, ...] = ()
+
+    @property
+    def keys(self) -> int:
+        return self.comparisons[0].compared if self.comparisons else 0
+
+    def left_out(self, now_ms: int) -> tuple[int, int]:
+        """At most how many keys, and fields of hashes, exist now that were too close to their expiry to be compared. Pure.
+
+        One that was renewed has changed, so a later comparison has it.
+        """
+        *earlier, last = self.comparisons
+        alive = [last, *(one for one in earlier if one.left_out_until_ms is None or one.left_out_until_ms > now_ms)]
+        return sum(one.left_out for one in alive), sum(one.left_out_fields for one in alive)
 
 
 def compare_everything(flows: Sequence[Flow], now_ms: int) -> Comparison:
@@ -46,8 +67,8 @@ def compare_keys(flows: Sequence[Flow], keys: Sequence[set[Key]], now_ms: int) -
             by_flow[-1][database].append(name)
             by_shard[flow.shard_of(name)][database].append(name)
     sources = [partial(reader(flow.ask_relay).read_keys, names) for flow, names in zip(flows, by_flow, strict=True)]
-    targets = [partial(reader(flows[0].writer(name).ask).read_keys, names) for name, names in by_shard.items()]
-    return _compare(flows, sources, targets) if targets else Comparison((), 0, 0, True)
+    targets = [partial(reader(flows[0].writer(name).ask).read_keys, by_shard[name]) for name in flows[0].shards]
+    return _compare(flows, sources, targets)
 
 
 def _compare(

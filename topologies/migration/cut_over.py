@@ -2,8 +2,8 @@
 
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
-from dataclasses import dataclass
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from dataclasses import dataclass, replace
 
 from topologies.converge.closed_nodes import (
     close_next_starts,
@@ -17,18 +17,19 @@ from topologies.converge.closed_nodes import (
 from topologies.errors import CheckFailed, HoldsData, ToolkitError
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
-from topologies.migration.flows import Flows, Report, Say, Status, remove_notes
+from topologies.migration.flows import Flows, Report, Say, Status, now_ms, remove_notes
+from topologies.migration.obstacles import require_no_obstacle, require_same_time
 from topologies.migration.record import Record, prepared_record, read_record, refuse_during_return, write_record
 from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, forget_everything, remove_relays, start_relays, stop_relays
 from topologies.migration.release import open_source, writable_source
-from topologies.migration.return_risk import find_return_risk
+from topologies.migration.return_risk import find_return_risk, require_same_data
 from topologies.migration.run import resumed
-from topologies.migration.source import no_return_to
+from topologies.migration.source import Source, no_return_to
 from topologies.migration.source_writes import SourceWrites, source_writes
-from topologies.migration.target import stack_as_source, stack_as_target
+from topologies.migration.target import Target, stack_as_source, stack_as_target
 from topologies.servers.closed_for_restore import CHECK, is_for_migration
 from topologies.stack.inventory import Access
-from topologies.stack.lock import RESTORE, alone
+from topologies.stack.lock import MIGRATION, alone
 
 REACH_SECONDS = 5.0
 """How long the last changes may take. Then writes pass again where they did, and nothing has changed."""
@@ -50,6 +51,9 @@ class Switch:
     """All keys that were compared, before writes stopped."""
     last_keys: int
     """Those that were compared while they had stopped."""
+    keys_left_out: int = 0
+    fields_left_out: int = 0
+    """At most so many keys, and fields of hashes, were copied but not compared, because they were about to expire."""
 
 
 @dataclass(frozen=True)
@@ -76,7 +80,7 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
     Returns None when an earlier run had moved the writes already, and only the stack had to be opened.
     """
     stack = access.inventory.stack
-    with alone(stack, RESTORE):
+    with alone(stack, MIGRATION):
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state == "moved":
@@ -84,7 +88,9 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
             return None
         with ExitStack() as resources:
             flows = resources.enter_context(resumed(record, access, say, report))
-            writes = resources.enter_context(source_writes(record.source, are_stopped))
+            writes = resources.enter_context(source_writes(record.source, are_stopped, _followed(flows, record.source)))
+            record = replace(record, source=writes.identified(record.source))
+            require_same_time(record.source, stack_as_source(access))
             # After a cut-over that was killed, users may be refused already, and others new.
             refused = record.with_writers(writes.read_writers()) if record.users else record.with_users(writes.read_users())
             containers, nodes = Containers(access.inventory), access.inventory.data_nodes
@@ -112,7 +118,9 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
                 write_record(stack, record)
                 close_next_starts(containers, nodes, record.source.name)
 
-            result = _switch(flows, writes, Turn(prepare, undo), say)
+            result = _switch(flows, record.source, writes, Turn(prepare, undo), say)
+            for replica in () if are_stopped else writes.left_out(record.source):
+                say(f"the source's replica {replica} was not reached from here: it accepts writes if it is ever promoted")
         open_stack(access, record)
         return result
 
@@ -124,7 +132,7 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
     others can have written to the source since the cut-over, unless `discard`.
     """
     stack = access.inventory.stack
-    with alone(stack, RESTORE), telling_what_stays_closed(access, say):
+    with alone(stack, MIGRATION), telling_what_stays_closed(access, say):
         record = _require_record(stack)
         source = record.source
         if record.state == "copying":
@@ -133,6 +141,8 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
             )
         if problem := no_return_to(source.engine, source.version):
             raise CheckFailed(f"{problem}. Nothing was changed")
+        if discard and record.state == "moved":
+            require_same_data(stack_as_source(access), source)
         with source_writes(source, are_stopped=not record.users) as old:
             result = None
             if record.state != "returned":
@@ -141,6 +151,9 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
                         f"{risk}: what only {source.primaries[0]} holds would be lost. Nothing was changed; `scripts/migrate.py "
                         f"abandon --to {stack}` ends the migration and leaves both as they are, --replace gives that data up"
                     )
+                present = stack_as_source(access)
+                require_same_time(source, present)
+                require_no_obstacle(present, source.engine, source.version)
                 open_stack(access, record)
                 record = _refuse_again(stack, record, old)
                 result = _copy_back(access, record, old, discard, say, report)
@@ -153,7 +166,7 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
 def confirm(access: Access) -> None:
     """End a migration after its cut-over: forget the source and its login."""
     stack = access.inventory.stack
-    with alone(stack, RESTORE):
+    with alone(stack, MIGRATION):
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state != "moved":
@@ -185,13 +198,15 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
         for relay in relays:
             relay.await_copy(lambda received, expected: report(Status("receiving the data of the stack", received, expected)))
         remove_notes(target, len(relays))
+        resources.enter_context(_no_notes_after_failure(target, len(relays)))
         flows = Flows(relays, target, say, report)
         resources.callback(flows.close)
         flows.open()
         if not discard:
             _require_hardly_anything_lost(flows, record, stack)
+        flows.remove_surplus()  # else a change would build on a key that applications have deleted from the stack
         flows.copy()
-        flows.remove_surplus()
+        flows.remove_surplus()  # what has expired in the stack meanwhile
 
         @contextmanager
         def prepare() -> Iterator[Steps]:
@@ -208,8 +223,26 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
 
                 yield Steps(close_stack, open_source_again)
 
-        with source_writes(present) as writes:
-            return _switch(flows, writes, Turn(prepare, undo=lambda: reopen_nodes(access, containers, nodes)), say)
+        with source_writes(present, expected=_followed(flows, present)) as writes:
+            return _switch(flows, present, writes, Turn(prepare, undo=lambda: reopen_nodes(access, containers, nodes)), say)
+
+
+def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:
+    """Fields of INFO that only the primaries have whose data the flows bring."""
+    if flows.mirror:
+        return [{"role": "master", **({"run_id": server.run_id} if server.run_id else {})} for server in source.primaries]
+    return [{"role": "master", "master_replid": history} for history in flows.histories()]
+
+
+@contextmanager
+def _no_notes_after_failure(source: Target, flows: int) -> Iterator[None]:
+    """Leave no key of ours at the source: another return begins anew."""
+    try:
+        yield
+    except BaseException:
+        with suppress(ToolkitError):  # whatever opens the source later removes them, too
+            remove_notes(source, flows)
+        raise
 
 
 def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> None:
@@ -217,7 +250,6 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
     surplus, total = flows.count_surplus()
     if surplus <= MOST_SURPLUS * total:
         return
-    flows.remove_notes()
     flows.close()
     remove_relays(stack, FROM_STACK)  # nothing was changed, so nothing was interrupted either
     raise HoldsData(
@@ -227,7 +259,7 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
     )
 
 
-def _switch(flows: Flows, writes: SourceWrites, turn: Turn, say: Say) -> Switch:
+def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say: Say) -> Switch:
     """Compare everything, let writes wait, bring the last changes, compare those, and let writes pass on the other side."""
 
     def present_offsets() -> Sequence[int]:
@@ -235,7 +267,10 @@ def _switch(flows: Flows, writes: SourceWrites, turn: Turn, say: Say) -> Switch:
 
     if flows.mirror:
         flows.mirror.settle()
+    flows.check_against(source)
     flows.compare()
+    if flows.mirror:
+        flows.mirror.require_notifications()
     with ExitStack() as resources:
         try:
             steps = resources.enter_context(turn.prepare())
@@ -245,13 +280,14 @@ def _switch(flows: Flows, writes: SourceWrites, turn: Turn, say: Say) -> Switch:
             writes.pause()
             flows.reach(offsets := present_offsets(), REACH_SECONDS)
             reached = time.monotonic() - began
-            with flows.standing_still() if writes.are_stopped else nullcontext():  # else nothing stops those who still write
-                last_keys = flows.compare_changed()
-            compared = time.monotonic() - began
             if writes.are_stopped:
                 say(f"looking for {WATCH_SECONDS:g} s whether applications still write")
                 if flows.notice_writes(WATCH_SECONDS, present_offsets):
                     raise CheckFailed("applications still write to the source: stop them, and run the same command again")
+            flows.correct_relays()
+            with flows.standing_still() if writes.are_stopped else nullcontext():  # else nothing stops keys from expiring
+                last_keys = flows.compare_changed()
+            compared, left_out = time.monotonic() - began, flows.compared.left_out(now_ms())
         except BaseException:  # also when a terminal is gone, and nothing can be printed any more
             writes.resume()
             turn.undo()
@@ -264,7 +300,7 @@ def _switch(flows: Flows, writes: SourceWrites, turn: Turn, say: Say) -> Switch:
         seconds = time.monotonic() - began
         writes.resume()
         writes.disconnect_clients()
-        return Switch(seconds, reached, compared, compared_keys, last_keys)
+        return Switch(seconds, reached, compared, compared_keys, last_keys, *left_out)
 
 
 def _require_record(stack: str) -> Record:

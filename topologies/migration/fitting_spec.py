@@ -8,16 +8,15 @@ import yaml
 
 from topologies.backup.restore_compatibility import version_of
 from topologies.byte_sizes import MIB, write_bytes
+from topologies.migration.obstacles import VECTOR_SETS, has_feature
 from topologies.migration.source import no_return_to
 from topologies.migration.source_facts import SourceFacts
-from topologies.spec.fields_and_defaults import DEFAULT_VERSIONS, Spec
+from topologies.spec.fields_and_defaults import DEFAULT_VERSIONS, ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
 from topologies.spec.server_parameters import OWNED, catalogue, parameter_defaults
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import DEFAULT_DATABASES
 
-BUILT_IN = ("vectorset",)
-"""Modules that every Redis 8 has."""
 SMALLEST_BYTES = 256 * MIB
 ROOM = 2
 """A source without a limit gets a target with room for so many times its data."""
@@ -56,7 +55,8 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
         data["replicas"] = min(4, facts.replicas)
     data["engine"] = _engine(facts)
     total = int(facts.config.get("maxmemory") or 0) * facts.shards or facts.data_bytes * ROOM
-    each = max(SMALLEST_BYTES, -(-total // shards // MIB) * MIB)
+    full = facts.data_bytes // shards + (0 if topology == "standalone" else ReplicationSpec().backlog)  # it counts as used memory
+    each = max(SMALLEST_BYTES, -(-max(total // shards, full) // MIB) * MIB)
     data["memory"] = {"maxmemory": write_bytes(each), "eviction": facts.config.get("maxmemory-policy") or "noeviction"}
     data |= _persistence(facts.config)
     notes = []
@@ -74,15 +74,9 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
 
 def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
     """What of the source will not work in a stack with this spec, or not as before."""
-    built_in = BUILT_IN if spec.engine.name == "redis" and version_of(spec.engine.version) >= (8, 0) else ()
+    built_in = (VECTOR_SETS,) if has_feature(VECTOR_SETS, spec.engine.name, spec.engine.version) else ()
     for name in sorted(facts.modules.difference(built_in)):
         yield f"the module {name} is not part of the toolkit's images: its keys cannot be copied, and its commands are missing"
-    others = sorted(number for number in facts.keys if number)
-    if spec.topology == "cluster" and others and "cluster-databases" not in spec.parameters:
-        yield (
-            f"there are keys in other databases than 0 ({', '.join(map(str, others))}), which a cluster does not have: use "
-            "another topology, or Valkey 9 with the parameter cluster-databases"
-        )
     used = {name: count for name, count in facts.calls.items() if name in SEVERAL_KEYS}
     if spec.topology == "cluster" and facts.topology != "cluster" and used:
         listed = ", ".join(f"{name.upper()} ({count:,})" for name, count in sorted(used.items(), key=lambda one: -one[1])[:8])
@@ -94,6 +88,8 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
         yield "applications need a cluster client, for example redis.cluster.RedisCluster"
     if problem := no_return_to(facts.engine, facts.version):
         yield f"after the cut-over {problem}"
+    if facts.scripts:
+        yield f"the {facts.scripts:,} cached Lua scripts do not move: applications must load them again when they get NOSCRIPT"
     for what in facts.hidden:
         yield f"this login may not read {what}; compare them yourself"
 

@@ -7,14 +7,12 @@ change is neither lost nor made twice.
 
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Set
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 from itertools import islice
 from pathlib import Path
 from typing import Any
-
-import hiredis
 
 from topologies.backup.restore_compatibility import reading_problem, version_of
 from topologies.data.copy.snapshot_requirements import read_libraries, server_fields
@@ -48,7 +46,7 @@ IDLE_SECONDS = 0.005
 """A short wait makes larger transactions, which cost both sides less."""
 SILENCE_SECONDS = 30.0
 """Longest wait for changes that the relay has already."""
-NEVER_EXPIRES, CLOCK_ERROR_MS = -1, 60_000
+NEVER_EXPIRES, CLOCK_ERROR_MS = -1, 2000
 """Reply of PTTL; and how much the clocks of source and target may differ."""
 
 
@@ -207,10 +205,10 @@ class Flow:
                 raise Unreachable(f"the changes of the source up to {offset:,} have not arrived within {seconds:g} s")
 
     def _confirm(self) -> bool:
-        """Wait for all answers of the target; returns False when it has refused a change, whose keys are stale then."""
+        """Wait for all answers of the target; returns False when keys are stale then."""
         self._commit(everywhere=True)
         for writer in self._writers.values():
-            self._repeat(writer.finish())
+            self._router.mark_stale(writer.finish())
         return not self._router.stale
 
     @property
@@ -243,6 +241,8 @@ class Flow:
         self.progress.changes += 1
         if name == b"SELECT":
             self._require_database(int(command[1]))
+        if name == b"SWAPDB":
+            self._require_database(max(int(command[1]), int(command[2])))
         if name == b"FUNCTION":
             self._synchronise_functions()
             return
@@ -291,15 +291,8 @@ class Flow:
         for name, writer in self._writers.items():
             writer.add_stale(stale[name])
             if (writer.size or everywhere) and self._stream.offset >= writer.noted_offset:
-                self._repeat(writer.commit(self._note))
+                self._router.mark_stale(writer.commit(self._note))
         self._stream.acknowledge()
-
-    def _repeat(self, failed: Sequence[tuple[int, bytes]]) -> None:
-        """Copy the keys of single commands that failed on the target."""
-        for database, wire in failed:
-            reader: Any = hiredis.Reader()
-            reader.feed(wire)
-            self._router.mark_stale((database, key) for key in self._router.keys_of(reader.gets()))
 
     # ---- comparing ------------------------------------------------------------------------------------------------------
 
@@ -341,21 +334,22 @@ class Flow:
                 self._control.ask("CLIENT", "UNPAUSE")
 
     @property
-    def offset(self) -> int:
-        """Up to where the target has the changes of the source."""
-        return self._note.offset
-
-    @property
     def is_copied(self) -> bool:
         return self._note.copying is None
 
     @property
-    def changed(self) -> int:
-        """How many keys were written since `changed_keys`."""
-        return len(self._router.changed)
+    def changed(self) -> Set[Key]:
+        """The keys that were written since `changed_keys`."""
+        return self._router.changed
+
+    def copy_again(self, keys: Set[Key]) -> None:
+        """Copy keys that have changed in the relay without a command of the source."""
+        self._router.changed |= keys
+        self._router.mark_stale(keys)
+        self.reach(self._stream.offset)
 
     def is_written(self, offset: int) -> bool:
-        """Whether applications have written since `standing_still`, up to an offset of the source; then it must be closed."""
+        """Whether applications have written since `reach`, up to an offset of the source; then it must be closed."""
         while self._stream.offset < offset:
             found = self._stream.next(SILENCE_SECONDS)
             if found is None:
@@ -366,14 +360,21 @@ class Flow:
         return False
 
     def _has_expired(self, command: Command) -> bool:
-        """Whether a command removes only keys that the target, which has not got it yet, removes by itself about now."""
-        if command[0].upper() not in EXPIRIES:
+        """Whether a command removes only keys or fields that the target, which has not got it yet, expires about now."""
+        name = command[0].upper()
+        if name not in EXPIRIES:
             return False
-        for name in self._router.keys_of(command):
-            writer = self._writers[self.shard_of(name)]
-            writer.ask("SELECT", self._router.database)
-            left = writer.ask("PTTL", name)
-            writer.ask("SELECT", 0)
-            if left == NEVER_EXPIRES or left > CLOCK_ERROR_MS:
-                return False
-        return True
+        if name == b"HDEL":
+            left = self._ask_target("HPTTL", command[1], "FIELDS", len(command) - 2, *command[2:])
+        else:
+            left = [self._ask_target("PTTL", key) for key in command[1:]]
+        return left is not None and all(ms != NEVER_EXPIRES and ms <= CLOCK_ERROR_MS for ms in left)
+
+    def _ask_target(self, name: str, key: bytes, *arguments: Any) -> Any:
+        """Ask about a key in the database of the stream; None when the target does not know the command."""
+        writer = self._writers[self.shard_of(key)]
+        writer.ask("SELECT", self._router.database)
+        try:
+            return writer.ask(name, key, *arguments)
+        except Refused:
+            return None

@@ -6,17 +6,19 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TypeVar
 
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.migration.comparison import compare_everything, compare_keys
+from topologies.migration.comparison import Compared, compare_everything, compare_keys
 from topologies.migration.flow import Flow
 from topologies.migration.mirror import Mirror
 from topologies.migration.relay import Relay
 from topologies.migration.shard_writer import ShardWriter, note_names
+from topologies.migration.source import Source
+from topologies.migration.source_check import SourceCheck
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
@@ -32,6 +34,7 @@ FEW_KEYS = 2000
 WORTHWHILE = 0.8
 """Another round before writes pause has to leave at most this part of the keys, or of the changes, for the pause."""
 MOST_COMPARISONS = 8
+MOST_DIFFERENCES = 3
 
 
 @dataclass(frozen=True)
@@ -49,14 +52,6 @@ class Status:
     stale: int = 0
 
 
-@dataclass(frozen=True)
-class Compared:
-    """A comparison that has found no difference: how many keys, and where the stream of each server of the source was then."""
-
-    keys: int = 0
-    offsets: tuple[int, ...] = ()
-
-
 Report = Callable[[Status], None]
 Say = Callable[[str], None]
 
@@ -64,21 +59,13 @@ Say = Callable[[str], None]
 class Flows:
     """The flows from all relays into a target that applications do not use meanwhile."""
 
-    def __init__(
-        self,
-        relays: Sequence[Relay],
-        target: Target,
-        say: Say,
-        report: Report,
-        mirror: Mirror | None = None,
-        compared: Compared | None = None,
-    ) -> None:
-        """`compared` is what an earlier process has compared. It counts when the target is still where it was then."""
+    def __init__(self, relays: Sequence[Relay], target: Target, say: Say, report: Report, mirror: Mirror | None = None) -> None:
         self.target, self.mirror = target, mirror
         self.flows = [Flow(relay, target, len(relays) == 1) for relay in relays]
         self._say, self._report = say, report
         self._shards: TargetShards | None = None
-        self.compared = compared or Compared()
+        self._checks: list[tuple[Flow, SourceCheck]] = []
+        self.compared = Compared()
         self._openings: tuple[int, ...] | None = None
         """How often each flow had been opened when everything was compared."""
 
@@ -97,8 +84,6 @@ class Flows:
         """Connect everything; returns whether an earlier run has copied something that counts. Raises StartAgain."""
         self._shards = self.target.find_shards()
         begun = [flow.open(self._shards) for flow in self.flows]
-        if self.compared.offsets == self._offsets():
-            self._openings = self._now_open()
         if self.mirror and all(begun):
             self.mirror.await_complete(lambda _: self.catch_up("reading the keys of the source"))
         return all(begun)
@@ -146,27 +131,27 @@ class Flows:
         with self.standing_still():
             for flow in self.flows:
                 flow.changed_keys()
+            for _, check in self._checks:
+                check.find_suspects()
             openings = self._now_open()
-            result = self._require_equal(compare_everything(self.flows, _now_ms()))
-            self.compared, self._openings = Compared(result.compared, self._offsets()), openings
+            result = self._require_equal(compare_everything(self.flows, now_ms()))
+            self.compared, self._openings = Compared((result,)), openings
 
     def _compare_until(self, few: int | None) -> None:
         """Compare changed keys until there are `few`, or hardly fewer than before; without a number, once."""
         last = math.inf
         while True:
             self.catch_up()
-            changed = sum(flow.changed for flow in self.flows)
+            changed = sum(len(flow.changed) for flow in self.flows)
             if few and (changed <= few or changed > WORTHWHILE * last):
                 return
             last = changed
             with self.standing_still():
+                for flow, check in self._checks:
+                    check.find_suspects(flow.changed)
                 self.compare_changed()
-                self.compared = replace(self.compared, offsets=self._offsets())
             if not few:
                 return
-
-    def _offsets(self) -> tuple[int, ...]:
-        return tuple(flow.offset for flow in self.flows)
 
     def _now_open(self) -> tuple[int, ...]:
         return tuple(flow.openings for flow in self.flows)
@@ -179,15 +164,32 @@ class Flows:
     def compare_changed(self) -> int:
         """Compare the keys that changed since the last comparison; returns how many. Both sides must stand still."""
         keys = [flow.changed_keys() for flow in self.flows]
-        self._require_equal(compare_keys(self.flows, keys, _now_ms()))
-        return sum(map(len, keys))
+        result = self._require_equal(compare_keys(self.flows, keys, now_ms()))
+        self.compared = Compared((*self.compared.comparisons, result))
+        return result.compared
+
+    def check_against(self, source: Source) -> None:
+        """Let later comparisons also look for keys that the relays hold differently than the source (source_check.py)."""
+        if not self.mirror:  # it reads the source itself
+            pairs = zip(self.flows, source.primaries, strict=True)
+            self._checks = [(flow, SourceCheck(flow, server, source.login)) for flow, server in pairs]
+
+    def correct_relays(self) -> None:
+        """Copy those keys from the source, to which nobody may write."""
+        for _, check in self._checks:
+            check.correct()
+
+    def histories(self) -> list[str]:
+        """The replication id of the server that each relay follows."""
+        return [flow.position().replication_id for flow in self.flows]
 
     def notice_writes(self, seconds: float, present_offsets: Callable[[], Sequence[int]]) -> bool:
-        """Whether applications have written since the last comparison, or do so within some seconds."""
+        """Whether applications have written since `reach`, or do so within some seconds."""
         before = self.mirror.written if self.mirror else 0
         time.sleep(seconds)
         offsets = present_offsets()
         if self.mirror:  # it writes keys again also when a part of them has expired
+            self.mirror.require_notifications()
             return self.mirror.written > before
         return any(flow.is_written(offset) for flow, offset in zip(self.flows, offsets, strict=True))
 
@@ -205,7 +207,7 @@ class Flows:
         """Leave nothing on the target but the data. A migration cannot go on afterwards."""
         for flow in self.flows:
             for shard in flow.shards:
-                _remove(flow.writer(shard))
+                flow.writer(shard).remove_notes()
 
     def status(self, phase: str) -> Status:
         found = [flow.progress for flow in self.flows]
@@ -229,9 +231,10 @@ class Flows:
 
     def _require_equal(self, comparison: Comparison) -> Comparison:
         if comparison.differences:
+            advice = "`scripts/migrate.py run` with --again" if self.target.is_stack else "the same command"
             raise CheckFailed(
                 f"{self.target.name} does not hold what the source holds (the source's and its own): "
-                f"{'; '.join(comparison.differences)}. The source is unchanged; run the same command with --again to copy "
+                f"{'; '.join(comparison.differences[:MOST_DIFFERENCES])}. Applications stay where they are; {advice} copies "
                 "everything once more"
             )
         return comparison
@@ -286,15 +289,10 @@ def remove_notes(target: Target, sources: int) -> None:
         for shard, name in note_names(shards, number).items():
             writer = ShardWriter(target, shard, name)
             try:
-                _remove(writer)
+                writer.remove_notes()
             finally:
                 writer.close()
 
 
-def _remove(writer: ShardWriter) -> None:
-    for key in writer.note_keys:
-        writer.ask("DEL", key.decode())
-
-
-def _now_ms() -> int:
+def now_ms() -> int:
     return time.time_ns() // 1_000_000

@@ -13,24 +13,21 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any
 
-import hiredis
 import redis
 from redis.crc import key_slot
 
 from topologies.data.copy.snapshot_requirements import server_fields
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.migration.notifications import PROBE, Events, require_notifications
 from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, find_relays, start_relays
-from topologies.migration.source import TIMEOUTS, Login, Source, SourceConnection, SourceServer
+from topologies.migration.source import Source
+from topologies.migration.source_facts import count_calls
+from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client
 from topologies.migration.stream_commands import Key
-from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Refused
-from topologies.servers.replication_stream import CHUNK_BYTES, packed
-from topologies.servers.replies import databases_with_keys, info_fields, pairs, slots_in
+from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 
-CHANNELS = "__keyspace@*__:*"
-ALL_KINDS = frozenset("g$lshzxet")
-"""What `A` in notify-keyspace-events stands for."""
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""
 NO_WRITES = frozenset({b"expired", b"hexpired", b"evicted", b"keymiss"})
@@ -45,41 +42,6 @@ WAIT_SECONDS = 0.02
 SETTLE_SECONDS = 60.0
 
 
-class Events:
-    """The changes that a server reports. redis-py gives up a connection on which half an event has come."""
-
-    def __init__(self, client: Any) -> None:
-        self._connection = client.connection_pool.get_connection()
-        self._reader: Any = hiredis.Reader()
-        self._send("PSUBSCRIBE", CHANNELS)
-        if self.next(TIMEOUTS.command_seconds) is None:
-            raise Unreachable("it does not answer PSUBSCRIBE")
-
-    def ping(self) -> None:
-        """Ask for an answer that comes after all events until now."""
-        self._send("PING")
-
-    def next(self, seconds: float) -> list[bytes] | None:
-        """The next message, in parts; None when none comes within `seconds`. Raises OSError."""
-        while (message := self._reader.gets()) is False:
-            self._connection._sock.settimeout(max(seconds, 0.0001))
-            try:
-                data = self._connection._sock.recv(CHUNK_BYTES)
-            except TimeoutError:
-                return None
-            if not data:
-                raise ConnectionError("it closed the connection")
-            self._reader.feed(data)
-        if isinstance(message, Exception):
-            raise Unreachable(str(message))
-        parts: list[bytes] = message
-        return parts
-
-    def _send(self, *words: str) -> None:
-        self._connection._sock.settimeout(TIMEOUTS.command_seconds)
-        self._connection._sock.sendall(packed(*words))
-
-
 class KeyFollower:
     """Copies the keys of one server to the mirror, in a thread of its own: all of them, and then those that change."""
 
@@ -87,8 +49,7 @@ class KeyFollower:
         self._name, self._slots = str(server), frozenset(slots_in(server.slots))
         self._expiry = "PEXPIRETIME" if knows_times else "PTTL"
         self._options = ("REPLACE", "ABSTTL") if knows_times else ("REPLACE",)
-        address = (server.host, server.port)
-        client: Any = open_client(address, login.user or None, login.password, TIMEOUTS, login.ca, protocol=2)
+        client = binary_client(server, login)
         self._source, self._mirror = ScratchConnection(client, self._name, 0), mirror.connect()
         self._client = client
         self._changed: dict[Key, None] = {}
@@ -162,10 +123,10 @@ class KeyFollower:
         except (redis.RedisError, ToolkitError, OSError) as error:
             self._problem = error
 
-    def _calls(self) -> list[str]:
+    def _calls(self) -> list[int]:
         """How often commands ran that report nothing."""
-        fields = info_fields(bytes(self._source.ask("INFO", "commandstats")).decode())
-        return [fields.get(f"cmdstat_{name}", "").partition(",")[0] for name in NOT_REPORTED]
+        calls = count_calls(info_fields(bytes(self._source.ask("INFO", "commandstats")).decode()))
+        return [calls.get(name, 0) for name in NOT_REPORTED]
 
     def _receive(self, events: Events, seconds: float) -> bool:
         """Note the keys of the events that have come; returns whether the answer to a PING was among them."""
@@ -174,12 +135,14 @@ class KeyFollower:
                 return True
             _, _, channel, event = message
             place, _, name = channel.partition(b"__:")
+            seconds = 0
+            if name.startswith(PROBE.encode()):
+                continue
             key = (int(place.partition(b"@")[2]), name)
             self._changed[key] = None
             self._silent.pop(key, None)
             self._writes += event not in NO_WRITES and not (event == b"del" and self._field_expired == key)
             self._field_expired = key if event == b"hexpired" else None
-            seconds = 0
         return False
 
     def _read_all(self) -> Iterator[int]:
@@ -262,7 +225,7 @@ class Mirror:
     """The mirror of a source, which is followed until `close`. `source` is the mirror as a source."""
 
     def __init__(self, server: Relay, followed: Source) -> None:
-        self._server = server
+        self._server, self._followed = server, followed
         databases = max(one.databases for one in followed.primaries)
         knows_times = followed.version_number >= (7, 0)  # before that, expiries are off by the milliseconds that reading takes
         place = SourceServer(LOOPBACK, server.address[1], databases=databases)
@@ -273,6 +236,10 @@ class Mirror:
     def written(self) -> int:
         """How many changes applications had made at the last `settle`, since the mirror follows the source."""
         return sum(follower.written for follower in self._followers)
+
+    def require_notifications(self) -> None:
+        """Raises CheckFailed when the source has stopped reporting its changes."""
+        require_notifications(self._followed)
 
     def await_complete(self, report: Callable[[int], None]) -> None:
         """Wait until all keys were read once; `report` gets their number."""
@@ -302,18 +269,3 @@ def open_mirror(stack: str, image: str, source: Source) -> Mirror:
         servers = start_relays(stack, MIRROR, image, nobody)
         servers[0].await_start()
     return Mirror(servers[0], source)
-
-
-def require_notifications(source: Source) -> None:
-    """Raises CheckFailed unless all servers report changes of keys, as far as this login may know."""
-    for server in source.primaries:
-        with SourceConnection(server, source.login) as connection:
-            try:
-                flags = str(pairs(connection.ask("CONFIG", "GET", "notify-keyspace-events")).get("notify-keyspace-events", ""))
-            except Refused:
-                continue
-        if "K" not in flags or not ("A" in flags or {*flags} >= ALL_KINDS):
-            raise CheckFailed(
-                f"{server} accepts no replica, and does not report changes of its keys: set notify-keyspace-events to KA there, "
-                "with `CONFIG SET` or among the parameters of the service, then run the same command again"
-            )

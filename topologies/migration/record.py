@@ -5,13 +5,13 @@ It holds the login for the source, so it is where only administrators of the Doc
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.migration.flows import Compared
 from topologies.migration.relay import TO_STACK, prepared_file, read_file, relay_containers, write_file
-from topologies.migration.source import Login, Source
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login
 from topologies.migration.target import stack_login
 from topologies.stack.pulumi import load_access
 
@@ -32,13 +32,9 @@ class Record:
     state: State = "copying"
     users: Mapping[str, Sequence[str]] = field(default_factory=dict)
     is_mirrored: bool = False
-    compared: Compared = field(default_factory=Compared)
 
     def with_state(self, state: State) -> "Record":
         return replace(self, state=state)
-
-    def with_comparison(self, compared: Compared) -> "Record":
-        return replace(self, compared=compared)
 
     def with_login(self, login: Login) -> "Record":
         return replace(self, source=replace(self.source, login=login))
@@ -58,7 +54,7 @@ def read_record(stack: str) -> Record | None:
     if not data:
         return None
     source = _with_present_login(Source.of_data(data["source"]))
-    return Record(source, data["state"], data["users"], data["is_mirrored"], _compared(data))
+    return Record(source, data["state"], data["users"], data["is_mirrored"])
 
 
 def _with_present_login(source: Source) -> Source:
@@ -73,10 +69,6 @@ def refuse_during_return(record: Record | None, stack: str) -> None:
     """Raises CheckFailed when a return was killed at its very end, when the source could be open already."""
     if record and record.state == "returned":
         raise CheckFailed(f"a return was interrupted: end it first with `scripts/migrate.py back --to {stack}`")
-
-
-def _compared(data: Mapping[str, Any]) -> Compared:
-    return Compared(data["compared"]["keys"], tuple(data["compared"]["offsets"]))
 
 
 def write_record(stack: str, record: Record) -> None:
@@ -95,5 +87,4 @@ def _to_data(record: Record) -> dict[str, Any]:
         "state": record.state,
         "users": record.users,
         "is_mirrored": record.is_mirrored,
-        "compared": asdict(record.compared),
     }

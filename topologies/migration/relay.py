@@ -26,7 +26,8 @@ from topologies.data.scratch_server import ScratchConnection, ScratchServer
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
-from topologies.migration.source import RELAY_NAME, Login, Source, SourceServer
+from topologies.migration.source import RELAY_NAME, Source
+from topologies.migration.source_server import Login, SourceServer
 from topologies.plan.nodes import image_of
 from topologies.servers.replies import info_fields
 from topologies.spec.checks.engine import OWN_VERSIONS
@@ -60,10 +61,12 @@ REFUSALS = ("aborted replication", "NOPERM", "unknown command")
 OBSTACLES = ("Unable to AUTH", "RDB format", "Fatal")
 FAILURES = ("rror condition on socket", "rror reply to PING")
 """Parts of the lines in which a server says why it does not replicate: never, not with this login or version, or not now."""
+MODULE_STATE = "AUX module data I can't load"
+"""A module has written its own state into the snapshot, which it does also when nobody uses it."""
 
 
 class ReplicationRefused(CheckFailed):
-    """The source does not accept a replica; the message has the reason."""
+    """No replica can follow the source, whose keys may still be read one by one; the message has the reason."""
 
 
 @dataclass(frozen=True)
@@ -116,6 +119,8 @@ class Relay:
 
     def _require_no_refusal(self) -> None:
         """Look into its log for a reason why the data will never come."""
+        if reason := self._line((MODULE_STATE,)):
+            raise ReplicationRefused(f"a replica cannot load the snapshot of the source: {reason}")
         if reason := self._line(REFUSALS):
             raise ReplicationRefused(f"the source does not accept a replica: {reason}")
         if reason := self._line(OBSTACLES):
@@ -141,6 +146,7 @@ class Relay:
         except Unreachable:
             self._container.reload()
         if self._container.status != "running":
+            self._require_no_refusal()
             raise Unreachable(f"{self._container.name} has ended: {self._last_line()}")
         return {}  # it is just starting
 
@@ -193,7 +199,10 @@ def relay_image(source: Source, engine: Engine) -> str:
         return engine.image
     fitting = next((one for one in OWN_VERSIONS[source.engine] if version_of(one) >= source.version_number), None)
     if fitting is None:
-        raise CheckFailed(f"the toolkit has no image that reads the data of {source.engine} {source.version}")
+        raise CheckFailed(
+            f"the toolkit has no image that reads the data of {source.engine} {source.version}: give the stack one of that "
+            "version with engine.image and engine.version"
+        )
     return image_of(Spec(topology="standalone", engine=EngineSpec(name=source.engine, version=fitting)))
 
 
@@ -208,7 +217,7 @@ def start_relays(stack: str, purpose: str, image: str, source: Source) -> list[R
             SETTINGS: "".join(f"{name} {value}\n" for name, value in _settings(source.login, server, port, password).items()),
             RELAY: json.dumps({"port": port, "password": password}),
             CA: source.login.ca,
-            OWN_CERTIFICATE: issue(new_authority("relay"), "relay", [LOOPBACK]) if source.login.ca else "",
+            OWN_CERTIFICATE: _certificate(source.login),
         }
         try:
             container = engine.containers.create(
@@ -349,6 +358,11 @@ def _settings(login: Login, server: SourceServer, port: int, password: str) -> M
         settings |= {"tls-replication": "yes", **{name: f"/{FOLDER}/{file}" for name, file in files.items()}}
     host, _, announced = server.announce_as.rpartition(":")
     return settings | {"replica-announce-ip": host or RELAY_NAME, "replica-announce-port": announced or str(port)}
+
+
+def _certificate(login: Login) -> str:
+    """The client certificate for a source with TLS; any will do for one that wants none."""
+    return login.certificate or (issue(new_authority("relay"), "relay", [LOOPBACK]) if login.ca else "")
 
 
 def _quoted(text: str) -> str:

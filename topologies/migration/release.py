@@ -9,7 +9,8 @@ from topologies.hosts.docker_client import is_without_engine
 from topologies.migration.flows import remove_notes
 from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
-from topologies.migration.source import Login, Source, SourceAddress, find_source
+from topologies.migration.source import Source, find_again
+from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
 from topologies.stack.pulumi import load_access
@@ -27,8 +28,7 @@ def _present_source(source: Source, login: Login) -> Source:
     if source.stack:
         with suppress(ToolkitError):  # it was made by another project
             return replace(stack_as_source(load_access(source.stack)), login=login)
-    first = source.primaries[0]
-    return find_source(SourceAddress(first.host, first.port, login.user, bool(login.ca), ""), login)
+    return find_again(source.primaries[0], login)
 
 
 def open_source(stack: str, record: Record, writes: SourceWrites) -> None:

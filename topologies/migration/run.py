@@ -10,8 +10,10 @@ from topologies.data.copy.target_shards import TargetMoved, TargetShards, connec
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
-from topologies.migration.flows import Compared, Flows, Report, Say, Status
+from topologies.migration.comparison import Compared
+from topologies.migration.flows import Flows, Report, Say, Status
 from topologies.migration.mirror import Mirror, open_mirror
+from topologies.migration.obstacles import require_no_obstacle, require_same_time
 from topologies.migration.record import Record, read_record, refuse_during_return, write_record
 from topologies.migration.relay import (
     MIRROR,
@@ -24,14 +26,15 @@ from topologies.migration.relay import (
     start_relays,
 )
 from topologies.migration.release import release_source
-from topologies.migration.source import Source, SourceConnection
+from topologies.migration.source import Source
+from topologies.migration.source_server import SourceConnection
 from topologies.migration.stream_commands import StartAgain
-from topologies.migration.target import stack_as_target
+from topologies.migration.target import stack_as_source, stack_as_target
 from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
 from topologies.stack.inventory import Access
-from topologies.stack.lock import RESTORE, alone
+from topologies.stack.lock import MIGRATION, alone
 
 MOST_BEGINNINGS = 3
 
@@ -45,13 +48,14 @@ def copy_source(
     CheckFailed when it cannot hold the data of the source, or differs from it after the copy.
     """
     stack = access.inventory.stack
-    with alone(stack, RESTORE), telling_what_stays_closed(access, say):
+    with alone(stack, MIGRATION), telling_what_stays_closed(access, say):
         if (record := read_record(stack)) and record.state == "moved":
             raise CheckFailed(has_taken_over(record, stack))
         refuse_during_return(record, stack)
         if record and _is_from(record, source) and record.source.login != source.login:
             write_record(stack, record.with_login(source.login))  # the password was changed
         release_source(stack)
+        _require_movable(source, access, say)
         for beginning in range(1, MOST_BEGINNINGS + 1):
             with ExitStack() as resources:
                 try:
@@ -62,8 +66,6 @@ def copy_source(
                     compared = flows.compare()
                     if flows.mirror:
                         flows.mirror.settle()  # raises when it could not follow the source until now
-                    if latest := read_record(stack):
-                        write_record(stack, latest.with_comparison(compared))
                     return flows.status("in sync"), compared
                 except (StartAgain, TargetMoved) as error:
                     if beginning == MOST_BEGINNINGS:
@@ -89,6 +91,29 @@ def resumed(record: Record, access: Access, say: Say, report: Report) -> Iterato
         raise CheckFailed(f"{error}: {again}") from None
     finally:
         flows.close()
+
+
+def foresee_stack_problems(source: Source, access: Access) -> Iterator[str]:
+    """Why `run` would refuse a stack as it is now."""
+    stack = access.inventory.stack
+    if (record := read_record(stack)) and record.state == "moved":
+        yield has_taken_over(record, stack)
+        return
+    try:
+        shards = find_targets(access)
+        _require_other_servers(source, access, shards)
+        require_same_time(source, stack_as_source(access))
+        if not _is_closed_for(access, source):
+            require_empty(access, shards)
+    except ToolkitError as error:
+        yield str(error)
+
+
+def _require_movable(source: Source, access: Access, say: Say) -> None:
+    """Everything that can be checked before the source is read. `plan` foresees the same (obstacles.py)."""
+    _require_other_servers(source, access, _present_targets(access, say))
+    require_same_time(source, stack_as_source(access))
+    require_no_obstacle(source, access.inventory.engine.name, access.inventory.engine.version)
 
 
 def _require_other_servers(source: Source, access: Access, shards: TargetShards) -> None:
@@ -117,13 +142,13 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Say,
     if not again and (flows := _left(source, access, say, report)):
         try:
             if flows.open():
+                write_record(access.inventory.stack, Record(source, is_mirrored=bool(flows.mirror)))  # its replicas may be others
                 say("going on where an earlier run stopped")
                 return flows
         except StartAgain as error:
             say(f"starting again: {error}")
         flows.close()
     stack = access.inventory.stack
-    _require_other_servers(source, access, _present_targets(access, say))
     has_begun = _is_closed_for(access, source)
     may_empty = replace or has_begun
     if not may_empty:
@@ -217,7 +242,7 @@ def _left(source: Source, access: Access, say: Say, report: Report) -> Flows | N
         return None
     # A new mirror process writes every key again, more than a relay keeps: the flows follow meanwhile.
     mirror = open_mirror(stack, relay_image(source, access.inventory.engine), source) if record.is_mirrored else None
-    return Flows(relays, stack_as_target(access), say, report, mirror, None if mirror else record.compared)
+    return Flows(relays, stack_as_target(access), say, report, mirror)
 
 
 def _is_from(record: Record, source: Source) -> bool:

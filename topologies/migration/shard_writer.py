@@ -15,8 +15,10 @@ import hiredis
 from topologies.data.copy.target_shards import PRIMARY_CHANGED, REPLY_BYTES, TargetConnection, TargetMoved, TargetShards
 from topologies.migration.stream_commands import Key
 from topologies.migration.target import Target
+from topologies.servers.connect import new_connection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import packed
+from topologies.stack.inventory import Access
 
 NOTE = "redis-topologies:migration"
 APPLY = (Path(__file__).parent / "apply.lua").read_text()
@@ -59,6 +61,7 @@ class ShardWriter(TargetConnection):
     """A connection to a primary of the target. Changes are collected, and written by `commit`."""
 
     def __init__(self, target: Target, name: str, note_name: str) -> None:
+        self._tls = target.tls.get(name)
         super().__init__(target.access, target.access.inventory.node(name), target.user)
         self._note_name, self._stale_name = note_keys(note_name)
         self._replies: Any = hiredis.Reader(replyError=Refused)
@@ -71,6 +74,12 @@ class ShardWriter(TargetConnection):
         self.noted_offset = 0
         """Changes up to here are in the target already."""
 
+    def _new_connections(self, access: Access, decode: bool = False) -> list[Any]:
+        if self._tls is None:
+            return super()._new_connections(access, decode)
+        password, ca = access.credentials.password(self._user), access.inventory.ca
+        return [new_connection(self._endpoint(), self._user, password, self._timeouts, decode, ca, self._tls)]
+
     def read_note(self) -> Note | None:
         """The note of an earlier process; None when there is none."""
         self.ask("SCRIPT", "LOAD", APPLY)
@@ -79,8 +88,7 @@ class ShardWriter(TargetConnection):
 
     def read_stale(self) -> set[Key]:
         """The keys that an earlier process still had to copy."""
-        members: Any = self.ask("SMEMBERS", self._stale_name)
-        return {(int(database), name) for database, _, name in (member.partition(b" ") for member in members)}
+        return set(map(_key_of, self.ask("SMEMBERS", self._stale_name)))
 
     def ask(self, *command: Any) -> Any:
         """As `Link.ask`, after `finish`; raises TargetMoved when the node does not serve its keys at the moment."""
@@ -94,6 +102,11 @@ class ShardWriter(TargetConnection):
     @property
     def note_keys(self) -> list[bytes]:
         return [self._note_name.encode(), self._stale_name.encode()]
+
+    def remove_notes(self) -> None:
+        """Delete the notes, in whatever database the connection was left."""
+        self.ask("SELECT", 0)
+        self.ask("DEL", *self.note_keys)
 
     def add(self, database: int, command: bytes) -> None:
         """Collect a change that is ready for the wire."""
@@ -111,35 +124,39 @@ class ShardWriter(TargetConnection):
         """Note that they have been copied."""
         self._change_stale("SREM", keys)
 
-    def commit(self, note: Note) -> list[tuple[int, bytes]]:
+    def commit(self, note: Note) -> list[Key]:
         """Write what was collected together with the note, after everything before has succeeded. Returns what `finish` does.
 
         Raises TargetMoved when the node is not the primary any more, CheckFailed when it refuses something.
         """
-        failed = self.finish()
+        stale = self.finish()
         changes, self._collected, self._selected, self.size = b"".join(self._collected), [], 0, 0
-        self._send(packed("EVALSHA", APPLY_SHA, "0", self._note_name, json.dumps(asdict(note)), changes), 1)
+        self._send(packed("EVALSHA", APPLY_SHA, "0", self._note_name, json.dumps(asdict(note)), self._stale_name, changes), 1)
         self.noted_offset = note.offset
-        return failed
+        return stale
 
     def copy(self, database: int, commands: bytes, count: int) -> None:
         """Write copied keys at once, after what was committed. When that is cut off, they are copied again."""
         self._send(b"".join((packed("SELECT", str(database)), commands, packed("SELECT", "0"))), count + 2)
 
-    def finish(self) -> list[tuple[int, bytes]]:
-        """Wait until everything is written; returns changes that failed, with their databases."""
-        failed = []
+    def finish(self) -> list[Key]:
+        """Wait until everything is written; returns the keys that the target has found to be stale."""
+        stale: list[Key] = []
         while self._expected:
             reply = self._next_reply()
             self._expected -= 1
             if isinstance(reply, Refused):
                 raise self.refusal(reply)
-            problems = [one for one in reply if isinstance(one, list)] if isinstance(reply, list) else []  # as in apply.lua
-            for database, error, command in problems:
-                if any(part in error.decode(errors="replace") for part in (*PRIMARY_CHANGED, "non local key", "maxmemory")):
-                    raise self.refusal(Refused(error.decode(errors="replace").replace("non local key", "MOVED")))
-                failed.append((int(database), command))
-        return failed
+            if isinstance(reply, list) and len(reply) == 2 and isinstance(reply[0], list):  # as in apply.lua
+                stale += map(_key_of, reply[0])
+                self._require_primary_with_room(error.decode(errors="replace") for error in reply[1])
+        return stale
+
+    def _require_primary_with_room(self, errors: Iterable[str]) -> None:
+        """Raise the errors that copying a key again would meet too."""
+        for error in errors:
+            if any(part in error for part in (*PRIMARY_CHANGED, "non local key", "maxmemory")):
+                raise self.refusal(Refused(error.replace("non local key", "MOVED")))
 
     def close(self) -> None:
         self._expected = 0
@@ -167,6 +184,12 @@ class ShardWriter(TargetConnection):
                 self._lost(ConnectionError("it closed the connection"))
             self._replies.feed(data)
         return reply
+
+
+def _key_of(member: bytes) -> Key:
+    """Read a member of the set of stale keys."""
+    database, _, name = member.partition(b" ")
+    return int(database), name
 
 
 def oldest(notes: Mapping[str, Note]) -> Note:

@@ -1,52 +1,29 @@
 """The servers from which data moves in: any Redis or Valkey that this machine reaches."""
 
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
-import redis
-
 from topologies.backup.restore_compatibility import version_of
-from topologies.errors import CheckFailed, InvalidInput, Unreachable, UsageError
+from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, UsageError
+from topologies.migration.source_server import Login, LoginRefused, SourceConnection, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION
-from topologies.servers.connect import open_client
+from topologies.servers.connect import ANY_NAME
 from topologies.servers.node_connections import Refused
-from topologies.servers.replies import (
-    Reply,
-    Slots,
-    cluster_nodes,
-    info_fields,
-    items,
-    keys_by_database,
-    pairs,
-    sentinel_entry,
-    text,
-)
-from topologies.servers.timeouts import Timeouts
+from topologies.servers.replies import cluster_nodes, items, keys_by_database, pairs, sentinel_entry, text
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import DEFAULT_DATABASES, Topology
 
 SCHEMES = {"redis": False, "rediss": True}
 RELAY_NAME = "relay.redis-topologies"
 """The address that a relay announces, so that nobody takes it for a replica of the source."""
-TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=10.0)
-"""The source can be far away."""
 OLDEST_FOR_RETURN = (7, 0)
 EngineName = Literal["redis", "valkey"]
 EXAMPLE = "redis://USER@HOST:PORT"
-
-
-@dataclass(frozen=True)
-class Login:
-    """How to log in to the servers of the source. Empty without authentication; `ca` holds trusted certificates, for TLS."""
-
-    user: str = ""
-    password: str = field(default="", repr=False)
-    ca: str = field(default="", repr=False)
 
 
 @dataclass(frozen=True)
@@ -75,21 +52,6 @@ class SourceAddress:
         if parts.scheme not in SCHEMES or not parts.hostname or not port or parts.query:
             raise UsageError(f"{url} is no address of a Redis server; write {EXAMPLE}, or rediss:// for TLS")
         return cls(parts.hostname, port, unquote(parts.username or ""), SCHEMES[parts.scheme], parts.path.strip("/"))
-
-
-@dataclass(frozen=True)
-class SourceServer:
-    """One server of the source. `announce_as` is a replica's address that a relay borrows, so that Sentinel gets to know none."""
-
-    host: str
-    port: int
-    is_primary: bool = True
-    slots: Slots = ()
-    databases: int = 16
-    announce_as: str = ""
-
-    def __str__(self) -> str:
-        return f"{self.host}:{self.port}"
 
 
 @dataclass(frozen=True)
@@ -129,67 +91,6 @@ class Source:
         return cls(**{**data, "servers": servers, "login": Login(**data["login"])})
 
 
-class SourceConnection:
-    """One connection to a server of the source. Its errors are ToolkitErrors."""
-
-    def __init__(self, server: SourceServer, login: Login) -> None:
-        self._server = server
-        options: dict[str, Any] = {
-            "single_connection_client": True, "protocol": 2, "decode_responses": True, "encoding_errors": "replace"
-        }  # fmt: skip
-        try:
-            self._client = open_client(
-                (server.host, server.port), login.user or None, login.password, TIMEOUTS, login.ca, **options
-            )
-        except redis.RedisError as error:
-            raise self._explained(error) from None
-
-    def ask(self, *command: str | int) -> Reply:
-        """The reply; raises Refused with the server's own error, Unreachable when it does not answer."""
-        return self.ask_all([command])[0]
-
-    def ask_all(self, commands: Sequence[Sequence[str | int]]) -> list[Reply]:
-        """The replies to commands that are sent at once; raises the first of their errors when all were carried out."""
-        replies: list[Reply] = []
-        refusal: redis.ResponseError | None = None
-        try:
-            connection: Any = self._client.connection
-            connection.send_packed_command(connection.pack_commands(commands))
-            for _ in commands:
-                try:
-                    replies.append(connection.read_response())
-                except redis.ResponseError as error:
-                    refusal = refusal or error
-        except redis.RedisError as error:
-            raise self._explained(error) from None
-        if refusal:
-            raise self._explained(refusal)
-        return replies
-
-    def info(self, *sections: str) -> dict[str, str]:
-        return info_fields(text(self.ask("INFO", *sections)))
-
-    def close(self) -> None:
-        self._client.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def _explained(self, error: redis.RedisError) -> Refused | Unreachable:
-        if isinstance(error, redis.AuthenticationError):
-            return LoginRefused(f"{self._server} wants another user or password: {error}")
-        if isinstance(error, redis.ResponseError) and not isinstance(error, redis.ConnectionError):
-            return Refused(str(error))
-        return Unreachable(f"{self._server} does not answer: {error}")
-
-
-class LoginRefused(Unreachable):
-    """The source wants another user or password."""
-
-
 def system_certificates() -> str:
     """The certificates that this machine trusts, for a source whose certificate a public authority has signed."""
     paths = ssl.get_default_verify_paths()
@@ -199,17 +100,99 @@ def system_certificates() -> str:
     return Path(found).read_text()
 
 
-def find_source(address: SourceAddress, login: Login) -> Source:
-    """Look at the server at an address, and at those that it knows. Raises LoginRefused, Unreachable, CheckFailed."""
+def find_source(address: SourceAddress, login: Login, sentinel_password: str = "") -> Source:
+    """Look at the server at an address, and at those that it knows. Raises LoginRefused, Unreachable, CheckFailed, UsageError."""
     first = SourceServer(address.host, address.port)
+    with SourceConnection(first, _entry_login(first, login, sentinel_password)) as connection:
+        if _mode(connection.info("server")) == "sentinel":
+            return _behind_sentinel(connection, address, login)
+    source = find_again(first, login)
+    _require_no_database(address, source)
+    return source
+
+
+def find_again(first: SourceServer, login: Login) -> Source:
+    """The source to which a data server belongs now."""
     with SourceConnection(first, login) as connection:
         fields = connection.info()
-        mode = fields.get("redis_mode") or fields.get("server_mode") or "standalone"
-        if mode == "sentinel":
-            return _behind_sentinel(connection, address, login)
-        if mode == "cluster":
+        if _mode(fields) == "cluster":
             return _cluster(connection, fields, first, login)
     return _replicated(first, fields, login, "replication")
+
+
+def _mode(fields: Mapping[str, str]) -> str:
+    return fields.get("redis_mode") or fields.get("server_mode") or "standalone"
+
+
+def _entry_login(server: SourceServer, login: Login, sentinel_password: str) -> Login:
+    """The login for the address that the user gave: a sentinel may have another password than its servers, or none."""
+    try:
+        with SourceConnection(server, login) as connection:
+            connection.info("server")
+    except LoginRefused:
+        for user in dict.fromkeys(("", login.user if sentinel_password else "")):
+            other = replace(login, user=user, password=sentinel_password)
+            with suppress(LoginRefused, Refused), SourceConnection(server, other) as connection:
+                if _mode(connection.info("server")) == "sentinel":
+                    return other
+        raise
+    return login
+
+
+def _require_no_database(address: SourceAddress, source: Source) -> None:
+    """Raises UsageError for a path, with which clients choose a database; `/0` passes while no other one has keys."""
+    if not address.service or (address.service == "0" and not _uses_other_databases(source)):
+        return
+    what = f"database {address.service}" if address.service.isdigit() else f"{address.service}, but there is no sentinel"
+    raise UsageError(
+        f"the address names {what}. A migration moves all databases of a server, and its cut-over stops the writes to all of "
+        f"them. If you want that, leave /{address.service} out"
+    )
+
+
+def _uses_other_databases(source: Source) -> bool:
+    for server in source.primaries:
+        with SourceConnection(server, source.login) as connection:
+            if any(keys_by_database(connection.info("keyspace"))):
+                return True
+    return False
+
+
+def _with_tls_name(server: SourceServer, login: Login, names: Iterable[str]) -> SourceServer:
+    """A server that another one has reported, with the name that its certificate is valid for.
+
+    Servers report addresses, and certificates often have only DNS names: then one of `names` counts, or the authority alone.
+    """
+    if not login.ca:
+        return server
+    for name in dict.fromkeys(("", *names, *([ANY_NAME] if login.is_private_ca else []))):
+        named = replace(server, tls_name=name)
+        try:
+            SourceConnection(named, login).close()
+        except WrongCertificateName:
+            continue
+        except Unreachable:  # whoever needs this server finds out, too
+            break
+        return named
+    return server
+
+
+def _name_of(server: SourceServer) -> str:
+    return server.tls_name or server.host
+
+
+def _require_identity(server: SourceServer, login: Login, role: str, is_it: Callable[[SourceConnection], bool]) -> dict[str, str]:
+    """The fields of INFO of a server that another one has reported; raises NotOurs when a stranger answers at its address.
+
+    Behind a forwarded port or NAT, the same address means another server here than there.
+    """
+    with SourceConnection(server, login) as connection:
+        if not is_it(connection):
+            raise NotOurs(
+                f"the source reports {server} as {role}, but from this machine another server answers there; nothing was "
+                "written to it. Name the address at which this machine reaches the primary, or run the command in its network"
+            )
+        return connection.info()
 
 
 def _behind_sentinel(connection: SourceConnection, address: SourceAddress, login: Login) -> Source:
@@ -222,50 +205,78 @@ def _behind_sentinel(connection: SourceConnection, address: SourceAddress, login
             f"the sentinel at {address.host}:{address.port} watches {names}; write the name behind the address: /NAME"
         )
     entry = services[address.service] if address.service else next(iter(services.values()))
-    server = SourceServer(entry.address, entry.port)
-    with SourceConnection(server, login) as primary:
-        return _replicated(server, primary.info(), login, "sentinel")
+    if not (run_id := entry.fields.get("runid")):
+        raise Unreachable(f"the sentinel at {address.host}:{address.port} has not reached its primary yet; try again")
+    server = _with_tls_name(SourceServer(entry.address, entry.port), login, [address.host])
+    fields = _require_identity(server, login, "its primary", lambda found: found.info("server").get("run_id") == run_id)
+    return _replicated(server, fields, login, "sentinel")
 
 
 def _replicated(server: SourceServer, fields: Mapping[str, str], login: Login, topology: Topology) -> Source:
     """A source with one primary. When the server is a replica, its primary counts."""
     if fields.get("role") == "slave":
-        primary = SourceServer(fields["master_host"], int(fields["master_port"]))
-        try:
-            with SourceConnection(primary, login) as connection:
-                found = connection.info()
-        except LoginRefused:
-            raise
-        except Unreachable as error:
-            raise Unreachable(
-                f"{server} is a replica: name the address at which this machine reaches its primary ({error})"
-            ) from None
-        if found.get("role") == "slave":
-            raise CheckFailed(f"{server} is a replica of {primary}, and that is one too; name the primary")
-        return _replicated(primary, found, login, topology)
+        return _replicated(*_primary_of(server, fields, login), login, topology)
     lines = [value for name, value in fields.items() if name.startswith("slave") and name[5:].isdigit()]
     known = [dict(part.split("=", 1) for part in line.split(",") if "=" in part) for line in lines]
-    replicas = tuple(dict.fromkeys(SourceServer(one["ip"], int(one["port"]), False) for one in known if one["ip"] != RELAY_NAME))
+    reported = dict.fromkeys(SourceServer(one["ip"], int(one["port"]), False) for one in known if one["ip"] != RELAY_NAME)
+    replicas = tuple(_with_tls_name(replica, login, [_name_of(server)]) for replica in reported)
     borrowed = str(replicas[0]) if replicas and topology == "sentinel" else ""
-    primary = replace(server, databases=_databases(server, fields, login), announce_as=borrowed)
+    primary = replace(server, databases=_databases(server, fields, login), announce_as=borrowed, run_id=fields.get("run_id", ""))
     return Source(
         topology if replicas or topology == "sentinel" else "standalone", *engine_in(fields), (primary, *replicas), login
     )
 
 
+def _primary_of(replica: SourceServer, fields: Mapping[str, str], login: Login) -> tuple[SourceServer, dict[str, str]]:
+    """The primary of a replica, with the fields of its INFO."""
+    if fields.get("master_link_status") != "up":
+        raise CheckFailed(f"{replica} is a replica that is not in sync; name the primary")
+    primary = _with_tls_name(SourceServer(fields["master_host"], int(fields["master_port"])), login, [_name_of(replica)])
+
+    def has_same_history(connection: SourceConnection) -> bool:
+        return connection.info("replication").get("master_replid") == fields.get("master_replid")
+
+    try:
+        found = _require_identity(primary, login, "its primary", has_same_history)
+    except LoginRefused:
+        raise
+    except Unreachable as error:
+        advice = "name the address at which this machine reaches its primary"
+        raise Unreachable(f"{replica} is a replica: {advice} ({error})") from None
+    if found.get("role") == "slave":
+        raise CheckFailed(f"{replica} is a replica of {primary}, and that is one too; name the primary")
+    return primary, found
+
+
 def _cluster(connection: SourceConnection, fields: Mapping[str, str], first: SourceServer, login: Login) -> Source:
-    nodes = [
-        node for node in cluster_nodes(text(connection.ask("CLUSTER", "NODES"))) if not node.is_failing and not node.in_handshake
-    ]
+    answer = text(connection.ask("CLUSTER", "NODES"))
+    nodes = [node for node in cluster_nodes(answer) if not node.is_failing and not node.in_handshake]
     if any(node.open_slots for node in nodes):
-        raise CheckFailed("the cluster is moving slots; wait until that has ended, or mend it with redis-cli --cluster fix")
-    databases = _databases(first, fields, login, "cluster-databases")
-    servers = tuple(
-        SourceServer(node.address or first.host, node.port, node.is_primary, node.slots, databases)
-        for node in sorted(nodes, key=lambda node: node.slots)
-        if node.slots or not node.is_primary
-    )
-    return Source("cluster", *engine_in(fields), servers, login)
+        raise CheckFailed("the cluster is moving slots; wait until that has ended, or fix it with redis-cli --cluster fix")
+    databases, host_names = _databases(first, fields, login, "cluster-databases"), _host_names(answer)
+    servers = []
+    for node in sorted(nodes, key=lambda node: node.slots):
+        if node.slots or not node.is_primary:
+            reported = SourceServer(node.address or first.host, node.port, node.is_primary, node.slots, databases)
+            server = _with_tls_name(reported, login, [host_names[node.node_id], _name_of(first)])
+            servers.append(_identified(server, login, node.node_id) if node.is_primary else server)
+    return Source("cluster", *engine_in(fields), tuple(servers), login)
+
+
+def _host_names(answer: str) -> dict[str, str]:
+    """The host name that each node announces in CLUSTER NODES, by its id; empty without any."""
+    lines = (line.split() for line in answer.splitlines() if line.strip())
+    return {node_id: f"{endpoint},".split(",")[1] for node_id, endpoint, *_ in lines}
+
+
+def _identified(server: SourceServer, login: Login, node_id: str) -> SourceServer:
+    """A primary of a cluster that has proven to be the node with this id."""
+
+    def is_it(connection: SourceConnection) -> bool:
+        nodes = cluster_nodes(text(connection.ask("CLUSTER", "NODES"))) if _mode(connection.info("server")) == "cluster" else ()
+        return any("myself" in node.flags and node.node_id == node_id for node in nodes)
+
+    return replace(server, run_id=_require_identity(server, login, "one of its primaries", is_it).get("run_id", ""))
 
 
 def no_return_to(engine: str, version: str) -> str:

@@ -5,9 +5,15 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from topologies.migration.source import Source, SourceConnection
+from topologies.migration.source import Source
+from topologies.migration.source_server import SourceConnection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import data_memory_bytes, info_fields, items, keys_by_database, module_names, pairs, text
+
+EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
+"""How Redis and Valkey count the hashes with fields that expire, in INFO keyspace."""
+SCRIPT_ENGINE = "lua"
+"""Valkey 9.1 lists it among its modules."""
 
 
 @dataclass(frozen=True)
@@ -15,7 +21,7 @@ class SourceFacts:
     """What all primaries of a source have together; `maxmemory` and `config` are those of the first one.
 
     `calls` counts commands since the server started. `users` maps names to their ACL rules, without passwords. `hidden` names
-    what this login may not read.
+    what this login may not read. `expiring_fields` counts hashes with fields that expire, and `scripts` cached Lua scripts.
     """
 
     topology: str
@@ -30,6 +36,8 @@ class SourceFacts:
     users: Mapping[str, str] = field(default_factory=dict)
     calls: Mapping[str, int] = field(default_factory=dict)
     hidden: tuple[str, ...] = ()
+    expiring_fields: int = 0
+    scripts: int = 0
 
     @property
     def major_minor(self) -> str:
@@ -40,6 +48,7 @@ def read_facts(source: Source) -> SourceFacts:
     """Ask every primary of the source. Raises Unreachable."""
     keys, calls = Counter[int](), Counter[str]()
     size, modules, hidden = 0, frozenset[str](), []
+    expiring_fields = scripts = 0
     config: dict[str, str] = {}
     users: dict[str, str] = {}
     for server in source.primaries:
@@ -52,8 +61,10 @@ def read_facts(source: Source) -> SourceFacts:
             fields = info_fields(answer)
             keys.update(keys_by_database(fields))
             size += data_memory_bytes(fields)
-            modules |= module_names(answer)
-            calls.update(_calls(fields))
+            expiring_fields += count_expiring_hashes(fields)
+            scripts = max(scripts, int(fields.get("number_of_cached_scripts", 0)))
+            modules |= module_names(answer) - {SCRIPT_ENGINE}
+            calls.update(count_calls(fields))
             if server != source.primaries[0]:
                 continue
             config = {"maxmemory": fields.get("maxmemory", "0"), "maxmemory-policy": fields.get("maxmemory_policy", "")}
@@ -68,12 +79,23 @@ def read_facts(source: Source) -> SourceFacts:
     shards = len(source.primaries)
     return SourceFacts(
         source.topology, source.engine, source.version, shards, (len(source.servers) - shards) // shards, keys, size, config,
-        modules, users, calls, tuple(hidden),
+        modules, users, calls, tuple(hidden), expiring_fields, scripts,
     )  # fmt: skip
 
 
-def _calls(fields: Mapping[str, str]) -> dict[str, int]:
-    stats = {name.removeprefix("cmdstat_"): value for name, value in fields.items() if name.startswith("cmdstat_")}
+def count_in_keyspace(fields: Mapping[str, str], name: str) -> int:
+    """The sum of one figure of INFO keyspace over all databases."""
+    parts = (part.partition("=") for key, line in fields.items() if key.removeprefix("db").isdigit() for part in line.split(","))
+    return sum(int(value) for found, _, value in parts if found == name)
+
+
+def count_expiring_hashes(fields: Mapping[str, str]) -> int:
+    return sum(count_in_keyspace(fields, name) for name in EXPIRING_FIELDS)
+
+
+def count_calls(fields: Mapping[str, str]) -> dict[str, int]:
+    """How often each command has run, from INFO commandstats. Names are in lower case: modules choose their own."""
+    stats = {name.removeprefix("cmdstat_").lower(): value for name, value in fields.items() if name.startswith("cmdstat_")}
     return {name: int(value.partition("calls=")[2].partition(",")[0] or 0) for name, value in stats.items()}
 
 

@@ -9,7 +9,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.migration.source import Login, Source, SourceConnection
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login, SourceConnection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import items, keys_by_database, text
 
@@ -44,14 +45,45 @@ class SourceWrites:
     """A connection to each server; `primaries` are the names of those that take writes.
 
     With `are_stopped`, nobody writes there any more, and nothing here has an effect: for servers that cannot refuse writes.
+    `expected` has, for each primary, fields of INFO by which it is recognised.
     """
 
-    def __init__(self, connections: Mapping[str, SourceConnection], primaries: Sequence[str], are_stopped: bool) -> None:
+    def __init__(
+        self,
+        connections: Mapping[str, SourceConnection],
+        primaries: Sequence[str],
+        are_stopped: bool,
+        expected: Sequence[Mapping[str, str]] = (),
+    ) -> None:
         self._connections, self._primaries, self.are_stopped = connections, primaries, are_stopped
+        self._expected = dict(zip(primaries, expected, strict=False))
         self._pool = ThreadPoolExecutor(len(connections), thread_name_prefix="source")
 
+    def require_same_primaries(self) -> None:
+        """Raises CheckFailed unless each address still leads to the primary whose data was copied."""
+
+        def check(name: str) -> None:
+            fields = {**self._connections[name].info("server"), **self._connections[name].info("replication")}
+            if any(fields.get(field) != value for field, value in self._expected[name].items()):
+                raise CheckFailed(
+                    f"{name} is not the primary that was copied: it has restarted or failed over, or another server answers "
+                    "there. Nothing was written to it; copy everything again, with `scripts/migrate.py run` or `back`"
+                )
+
+        list(self._pool.map(check, self._expected))
+
+    def identified(self, source: Source) -> Source:
+        """The source with the run ids of the servers that are connected here, by which a later process recognises them."""
+        found = {name: connection.info("server").get("run_id", "") for name, connection in self._connections.items()}
+        return replace(source, servers=tuple(replace(one, run_id=found.get(str(one), one.run_id)) for one in source.servers))
+
+    def left_out(self, source: Source) -> list[str]:
+        """The replicas of a source that do not answer here, or in whose place a stranger does."""
+        return [str(server) for server in source.servers if str(server) not in self._connections]
+
     def pause(self) -> None:
-        """Let writes wait."""
+        """Let writes wait. Raises CheckFailed when applications may write to another server by now."""
+        self.require_same_primaries()
         if self.are_stopped:
             return
         list(self._pool.map(lambda name: self._connections[name].ask("CLIENT", "PAUSE", PAUSE_MS, "WRITE"), self._primaries))
@@ -149,17 +181,28 @@ def _may_write(server: SourceConnection, line: str) -> bool:
 
 
 @contextmanager
-def source_writes(source: Source, are_stopped: bool = False) -> Iterator[SourceWrites]:
-    """Connections to all servers of a source. Raises CheckFailed when the login may not stop writes there."""
+def source_writes(
+    source: Source, are_stopped: bool = False, expected: Sequence[Mapping[str, str]] = ()
+) -> Iterator[SourceWrites]:
+    """Connections to the primaries of a source, and to the replicas that prove to be theirs.
+
+    Raises CheckFailed when a primary is not the `expected` one (see SourceWrites), or the login may not stop writes.
+    """
     advice = "stop your applications, and run the command with --stopped"
     if not are_stopped and source.engine == "redis" and source.version_number < OLDEST:
         raise CheckFailed(f"Redis {source.version} cannot let writes wait, as Redis {OLDEST[0]}.{OLDEST[1]} can: {advice}")
     with ExitStack() as stack:
-        connections = {}
-        for server in source.servers:
-            with contextlib.suppress(*(() if server.is_primary else (Unreachable,))):
-                connections[str(server)] = stack.enter_context(SourceConnection(server, source.login))
-        writes = SourceWrites(connections, [str(server) for server in source.primaries], are_stopped)
+        connections = {str(server): stack.enter_context(SourceConnection(server, source.login)) for server in source.primaries}
+        histories = {connection.info("replication").get("master_replid") for connection in connections.values()} - {None}
+        for replica in (server for server in source.servers if not server.is_primary):
+            with contextlib.suppress(Unreachable, Refused):
+                connection = stack.enter_context(SourceConnection(replica, source.login))
+                fields = connection.info()
+                # Behind a forwarded port or NAT, the address that the source reports may lead to a stranger.
+                if fields.get("master_replid") in histories or (replica.run_id and fields.get("run_id") == replica.run_id):
+                    connections[str(replica)] = connection
+        writes = SourceWrites(connections, [str(server) for server in source.primaries], are_stopped, expected)
+        writes.require_same_primaries()
         try:
             writes.read_users()
             for server in () if are_stopped else source.primaries:

@@ -2,6 +2,9 @@
 
 Most commands are passed on as they are. Where that would give another result than at the source, the keys become *stale*: they
 are copied afterwards, as the source has them by then. So no command needs a translation of its own.
+
+Commands reach the target late, by hours when no process runs, and the target expires keys by its own clock. So a command whose
+result depends on what a key holds comes after a *guard*, with which the target checks that the key is still there (apply.lua).
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -24,9 +27,14 @@ PER_KEY = frozenset({b"DEL", b"UNLINK", b"MSET", b"MSETNX"})
 """Commands on several keys that are the same as one command on each."""
 COUNTED_KEYS = frozenset({b"ZUNIONSTORE", b"ZINTERSTORE", b"ZDIFFSTORE"})
 """Their first word is the key that they write, the second one says how many keys follow."""
-TO_ANOTHER_DATABASE = frozenset({b"MOVE", b"COPY"})
-EXPIRIES = frozenset({b"DEL", b"UNLINK"})
-"""Servers send them also for keys that have expired, and HDEL for fields of a hash."""
+NOT_REPEATABLE = frozenset({b"MOVE", b"SORT", b"PFADD", b"PFMERGE", b"PFCOUNT"})
+"""They write to another database, read keys that they do not name, or write bytes that depend on the server's settings."""
+OVERWRITE_LAST = frozenset({b"RENAME", b"RENAMENX", b"COPY"})
+FIELD_EXPIRY = b"HPEXPIREAT"
+ON_LISTED_FIELDS = frozenset({FIELD_EXPIRY, b"HPERSIST", b"HSETEX"})
+ON_ONE_FIELD = frozenset({b"HINCRBY", b"HINCRBYFLOAT"})
+EXPIRIES = frozenset({b"DEL", b"UNLINK", b"HDEL"})
+"""Servers send them also for keys and fields that have expired."""
 RELATIVE_EXPIRY = frozenset({b"EXPIRE", b"PEXPIRE", b"SETEX", b"PSETEX"})
 """Redis before 7.0 tells replicas after what time a key expires, not when: the later they hear of it, the longer it lives."""
 MOST_WORDS = 4000
@@ -68,7 +76,7 @@ def key_positions(reply: Sequence[Any]) -> dict[bytes, KeyPositions]:
 
 def is_change(command: Command) -> bool:
     """Whether somebody has changed data. Of EXPIRIES, only the target can tell."""
-    return command[0].upper() not in {*NOT_DATA, b"SELECT", b"HDEL"}
+    return command[0].upper() not in {*NOT_DATA, b"SELECT"}
 
 
 def expires_relatively(name: bytes, command: Command) -> bool:
@@ -85,7 +93,29 @@ def replaces_value(name: bytes, command: Command) -> bool:
     """Whether the result is the same whatever the key held before."""
     if name == b"SET":
         return len(command) == 3 or (len(command) == 5 and command[3].upper() in SOLE_EXPIRIES)
+    if name == b"RESTORE":
+        return b"REPLACE" in {word.upper() for word in command[4:]}
     return name in PER_KEY
+
+
+def needed_fields(name: bytes, command: Command) -> list[bytes]:
+    """The fields of a hash that a command changes and does not replace."""
+    if name in ON_ONE_FIELD:
+        return command[2:3]
+    if name not in ON_LISTED_FIELDS:
+        return []
+    words = [word.upper() for word in command]
+    start = words.index(b"FIELDS", 2)
+    if name != b"HSETEX":
+        return command[start + 2 :]
+    return command[start + 2 :: 2] if {b"KEEPTTL", b"FXX"} & {*words[2:start]} else []
+
+
+def keys_guard(name: bytes, keys: Sequence[bytes]) -> bytes:
+    """The guard for the keys of a command; one that it only overwrites may be missing."""
+    if name.endswith(b"STORE") or name == b"BITOP":
+        return packed(b"KEYS", b"%d" % (len(keys) - 1), *keys[1:], keys[0])
+    return packed(b"KEYS", b"%d" % (len(keys) - (name in OVERWRITE_LAST)), *keys)
 
 
 class Router:
@@ -118,20 +148,17 @@ class Router:
             self.database = int(command[1])
             return ()
         if name in FLUSHES:
-            return self._flush(name, wire)
+            return self._flush(name, command)
+        if name == b"SWAPDB":
+            return self._swap(int(command[1]), int(command[2]))
         positions = self._positions_in(name, command)
         if positions is None:
-            return self._without_keys(name, wire)
-        if positions.is_single and name not in TO_ANOTHER_DATABASE:
+            raise StartAgain(
+                f"the source sent {name.decode(errors='replace')}, which it has renamed: no other server understands that"
+            )
+        if positions.is_single and name not in NOT_REPEATABLE:
             return self._route_single(name, command, wire, command[positions.first])
         return self._route_several(name, command, wire, positions)
-
-    def keys_of(self, command: Command) -> list[bytes]:
-        """The keys that a command names."""
-        positions = self._positions_in(command[0].upper(), command)
-        if positions is None:
-            return []
-        return self._keys_at(positions, command)
 
     def _keys_at(self, positions: KeyPositions, command: Command) -> list[bytes]:
         if command[0].upper() in COUNTED_KEYS:
@@ -156,11 +183,16 @@ class Router:
         self.changed.add(key)
         if key in self.stale:
             return ()
-        passes = self.is_copied or replaces_value(name, command)
-        if passes and len(command) <= MOST_WORDS and not expires_relatively(name, command):
-            return ((self._shards.node_of(name_of_key), wire),)
-        self.mark_stale((key,))
-        return ()
+        replaces = replaces_value(name, command)
+        if not (replaces or self.is_copied) or not _is_repeatable(name, command):
+            self.mark_stale((key,))
+            return ()
+        return ((self._shards.node_of(name_of_key), wire if replaces else self._guard(name, command, name_of_key) + wire),)
+
+    def _guard(self, name: bytes, command: Command, key: bytes) -> bytes:
+        if FIELD_EXPIRY in self._positions and (fields := needed_fields(name, command)):
+            return packed(b"FIELDS", key, *fields)
+        return packed(b"KEYS", b"1", key)
 
     def _route_several(self, name: bytes, command: Command, wire: bytes, positions: KeyPositions) -> Iterable[tuple[str, bytes]]:
         names = self._keys_at(positions, command)
@@ -168,7 +200,8 @@ class Router:
             raise CheckFailed(
                 f"the source sent {name.decode()} without the keys that it writes; set lua-replicate-commands there"
             )
-        keys = {(self.database, one) for one in names} | _keys_elsewhere(name, command)
+        elsewhere = _keys_elsewhere(name, command)
+        keys = {(self.database, one) for one in names} | elsewhere
         self.changed |= keys
         if name in PER_KEY:
             step = positions.step
@@ -176,26 +209,28 @@ class Router:
             return [
                 (self._shards.node_of(part[1]), packed(*part)) for part in parts if (self.database, part[1]) not in self.stale
             ]
-        together = not self._shards.owners or len({key_slot(one) for one in names}) == 1
-        passes = self.is_copied and together and self.stale.isdisjoint(keys) and len(command) <= MOST_WORDS
-        if passes and not expires_relatively(name, command):
-            return ((self._shards.node_of(names[0]), wire),)
+        together = not elsewhere and (not self._shards.owners or len({key_slot(one) for one in names}) == 1)
+        if self.is_copied and together and self.stale.isdisjoint(keys) and _is_repeatable(name, command):
+            return ((self._shards.node_of(names[0]), keys_guard(name, names) + wire),)
         self.mark_stale(keys)
         return ()
 
-    def _flush(self, name: bytes, wire: bytes) -> Iterable[tuple[str, bytes]]:
+    def _flush(self, name: bytes, command: Command) -> Iterable[tuple[str, bytes]]:
         self.stale = {key for key in self.stale if name == b"FLUSHDB" and key[0] != self.database}
-        self.newly_stale = list(self.stale)  # what the target noted may be gone with the rest
-        return [(shard, wire) for shard in self._shards.primaries]
+        return [(shard, packed(name, *command[1:])) for shard in self._shards.primaries]
 
-    def _without_keys(self, name: bytes, wire: bytes) -> Iterable[tuple[str, bytes]]:
-        if name == b"SWAPDB" and not self._shards.owners and self.is_copied and not self.stale:
-            return ((self._shards.primaries[0], wire),)
-        if name == b"SWAPDB":
+    def _swap(self, first: int, second: int) -> Iterable[tuple[str, bytes]]:
+        if self._shards.owners or not self.is_copied:
             raise StartAgain("the source swapped two databases")
-        raise StartAgain(
-            f"the source sent {name.decode(errors='replace')}, which it has renamed: no other server understands that"
-        )
+        other = {first: second, second: first}
+        self.mark_stale([(other[database], name) for database, name in self.stale if database in other])
+        self.changed |= {(other[database], name) for database, name in self.changed if database in other}
+        return ((self._shards.primaries[0], packed("SWAPDB", str(first), str(second))),)
+
+
+def _is_repeatable(name: bytes, command: Command) -> bool:
+    """Whether a command has the same result on a target that holds the same keys."""
+    return name not in NOT_REPEATABLE and len(command) <= MOST_WORDS and not expires_relatively(name, command)
 
 
 def _keys_elsewhere(name: bytes, command: Command) -> set[Key]:

@@ -43,4 +43,3 @@ def _steps_of(writer: ShardWriter, flows: Sequence[Flow]) -> Iterator[tuple[int,
             yield len(found), [key for key, *exist in zip(found, *there, strict=True) if not any(exist)]
             if cursor == b"0":
                 break
-        writer.ask("SELECT", 0)

@@ -1,10 +1,12 @@
 """Where the data goes: a stack; and on the way back, the servers that it came from."""
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 
 from topologies.data.copy.target_shards import TargetShards, connect, disconnect, find_targets
-from topologies.migration.source import Login, Source, SourceServer
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login, SourceServer
+from topologies.servers.connect import ForeignTls
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.servers.replies import ranges_of, slots_in
 from topologies.stack.inventory import (
@@ -30,6 +32,8 @@ class Target:
     user: str
     find_shards: Callable[[], TargetShards]
     is_stack: bool = True
+    tls: Mapping[str, ForeignTls] = field(default_factory=dict)
+    """By the name of each server, unless they are a stack's."""
 
 
 def stack_as_target(access: Access) -> Target:
@@ -60,7 +64,8 @@ def source_as_target(find: Callable[[], Source], login: Login) -> Target:
         parameters={"data": dict.fromkeys(("databases", "cluster-databases"), str(source.primaries[0].databases))}, spec={},
     )  # fmt: skip
     access = Access(inventory=inventory, credentials=Credentials.of({login.user: login.password}))
-    return Target(str(source.primaries[0]), access, login.user, find_shards, is_stack=False)
+    tls = {str(server): server.tls(login) for server in source.servers}
+    return Target(str(source.primaries[0]), access, login.user, find_shards, is_stack=False, tls=tls)
 
 
 def stack_as_source(access: Access) -> Source:

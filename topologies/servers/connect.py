@@ -6,6 +6,8 @@ It needs nothing but redis-py, because client containers use it too.
 import functools
 import socket
 import ssl
+import tempfile
+from dataclasses import dataclass, field
 from typing import Any
 
 import redis
@@ -33,6 +35,33 @@ else:  # Celery's kombu 5.6 needs a redis-py below 6.5
 NO_CHECK_TIME = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the ssl module has no name for."""
 
+ANY_NAME = "*"
+
+
+@dataclass(frozen=True)
+class ForeignTls:
+    """What TLS needs beside the authority for a server that is no node of a stack.
+
+    `certificate` is the client's, with its key, in PEM form. `name` is what the server's certificate must be valid for, when
+    that is not its address; ANY_NAME accepts every certificate of the authority.
+    """
+
+    certificate: str = field(default="", repr=False)
+    name: str = ""
+
+
+@functools.cache
+def foreign_encryption(ca: str, tls: ForeignTls) -> ssl.SSLContext:
+    """Raises ssl.SSLError when the certificates cannot be read."""
+    context = ssl.create_default_context(cadata=ca)
+    context.check_hostname = tls.name != ANY_NAME
+    if tls.certificate:
+        with tempfile.NamedTemporaryFile("w") as file:  # the ssl module reads keys only from files; nobody else can read this one
+            file.write(tls.certificate)
+            file.flush()
+            context.load_cert_chain(file.name, password="")  # without a password, OpenSSL would prompt for one
+    return context
+
 
 @functools.cache
 def _encryption(ca: str, checks_dates: bool = False) -> ssl.SSLContext:
@@ -48,6 +77,19 @@ class _EncryptedConnection(_SSLConnection):  # type: ignore[misc]
 
     def _wrap_socket_with_ssl(self, sock: socket.socket) -> ssl.SSLSocket:
         return _encryption(self.ca_data).wrap_socket(sock, server_hostname=self.host)
+
+
+@functools.cache
+def _encrypted_connection(tls: ForeignTls | None) -> Any:
+    """The class of encrypted connections to nodes of a stack (None), or to another server."""
+    if tls is None:
+        return _EncryptedConnection
+    name = "" if tls.name == ANY_NAME else tls.name
+
+    def wrap(connection: Any, sock: socket.socket) -> ssl.SSLSocket:
+        return foreign_encryption(connection.ca_data, tls).wrap_socket(sock, server_hostname=name or connection.host)
+
+    return type("ForeignConnection", (_SSLConnection,), {"_wrap_socket_with_ssl": wrap})
 
 
 def connect_as_application() -> None:
@@ -89,22 +131,31 @@ def open_client(
     password: str,
     timeouts: Timeouts = DEFAULT_TIMEOUTS,
     ca: str = "",
+    tls: ForeignTls | None = None,
     **options: Any,
 ) -> redis.Redis:
     """A client of one server, which never repeats a command; `options` go to redis-py and win."""
     host, port = address
     client = redis.Redis(host=host, port=port, **{**client_options(username, password, timeouts, 0, ca), **options})
     if ca:
-        client.connection_pool.connection_class = _EncryptedConnection
+        client.connection_pool.connection_class = _encrypted_connection(tls)
     return client
 
 
-def new_connection(address: tuple[str, int], username: str, password: str, timeouts: Timeouts, decode: bool, ca: str = "") -> Any:
+def new_connection(
+    address: tuple[str, int],
+    username: str,
+    password: str,
+    timeouts: Timeouts,
+    decode: bool,
+    ca: str = "",
+    tls: ForeignTls | None = None,
+) -> Any:
     """A single connection of redis-py, which connects when it is told to; replies are text if `decode`, else bytes."""
     host, port = address
     options = client_options(username, password, timeouts, 0, ca)
     text = {"decode_responses": True, "encoding_errors": "replace"} if decode else {}
-    kind = _EncryptedConnection if options.pop("ssl", False) else _Connection
+    kind = _encrypted_connection(tls) if options.pop("ssl", False) else _Connection
     return kind(host=host, port=port, protocol=2, **{**options, **_WITHOUT_NAME}, **text)
 
 

@@ -16,10 +16,10 @@ from topologies.errors import Busy, CheckFailed, HoldsData
 from topologies.health.observation import NodeState, Observation
 from topologies.migration import abandon, cut_over, release, return_risk
 from topologies.migration.flow import Flow
-from topologies.migration.flows import Compared
 from topologies.migration.record import Record, State
 from topologies.migration.relay import Relay
-from topologies.migration.source import Login, Source, SourceServer
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.stream_commands import KeyPositions, Router
 from topologies.migration.target import Target
 from topologies.servers.closed_for_restore import CHECK, is_given_up
@@ -55,18 +55,19 @@ def records(monkeypatch: pytest.MonkeyPatch) -> list[Record]:
     def always(value: object) -> Callable[..., AbstractContextManager[object]]:
         return lambda *_: nullcontext(value)
 
-    flows = SimpleNamespace(
-        mirror=None, shards=("node-1",), compare=lambda **_: Compared(5), reach=lambda *_: None, compare_changed=lambda: 1,
-        standing_still=nullcontext, notice_writes=lambda *_: True, remove_notes=lambda: None,
-    )  # fmt: skip
-    writes = SimpleNamespace(are_stopped=False, read_users=dict, **dict.fromkeys(("pause", "resume", "refuse"), lambda: None))
-    writes.offsets = lambda: [1]
-    writes.read_writers = lambda: {"10.0.0.5:6379": ["user new on +@all"]}
+    flows = MagicMock(mirror=None, shards=("node-1",), **{"notice_writes.return_value": True})
+    writes = MagicMock(**{"read_users.return_value": {}, "identified.side_effect": lambda source: source})
+    writes.read_writers.return_value = {"10.0.0.5:6379": ["user new on +@all"]}
+
+    def source_writes(_source: Source, are_stopped: bool, _expected: object) -> AbstractContextManager[object]:
+        writes.are_stopped = are_stopped
+        return nullcontext(writes)
+
+    for name in ("require_same_time", "stack_as_source"):
+        monkeypatch.setattr(cut_over, name, MagicMock())
     monkeypatch.setattr(cut_over, "alone", always(None))
     monkeypatch.setattr(cut_over, "resumed", always(flows))
-    monkeypatch.setattr(
-        cut_over, "source_writes", lambda _, stopped: nullcontext(SimpleNamespace(**{**vars(writes), "are_stopped": stopped}))
-    )
+    monkeypatch.setattr(cut_over, "source_writes", source_writes)
     monkeypatch.setattr(cut_over, "read_record", lambda _: RECORD)
     monkeypatch.setattr(cut_over, "write_record", lambda _, record: written.append(record))
     monkeypatch.setattr(cut_over, "prepared_record", lambda _, record: nullcontext(lambda: written.append(record)))
@@ -131,6 +132,8 @@ def returning(monkeypatch: pytest.MonkeyPatch) -> Return:
         monkeypatch.setattr(cut_over, name, lambda *_: nullcontext())
     for name in ("start_relays", "stop_relays", "remove_relays", "stack_as_source", "prepared_record", "write_record"):
         monkeypatch.setattr(cut_over, name, MagicMock())
+    for name in ("require_same_data", "require_same_time", "require_no_obstacle"):
+        monkeypatch.setattr(cut_over, name, MagicMock())
     monkeypatch.setattr(cut_over, "stack_as_target", lambda _: "stack")
     for module in (cut_over, release):
         monkeypatch.setattr(module, "writable_source", lambda *_: nullcontext("source"))
@@ -162,7 +165,7 @@ def test_no_node_starts_open_when_the_source_accepts_writes_again(returning: Ret
     returning.server.allow.side_effect = kill
     with pytest.raises(Killed):
         go_back()
-    assert "> /data/fenced" in returning.done[-1]
+    assert "> /data/fenced" in returning.done[-2]
     cut_over.confirm(ACCESS)
     assert "rm -f /data/fenced" in returning.done[-2]
 
@@ -172,7 +175,8 @@ def test_a_return_that_fails_before_writes_move_leaves_the_stack_open(returning:
     cut_over.Flows.return_value.reach.side_effect = error  # type: ignore[attr-defined]
     with pytest.raises(type(error)):
         go_back()
-    assert "rm -f /data/fenced" in returning.done[-1]
+    assert "rm -f /data/fenced" in returning.done[-2]
+    assert returning.done[-1] == "no notes at the source"
 
 
 def test_a_return_does_not_delete_what_only_the_source_holds(returning: Return) -> None:
@@ -284,20 +288,24 @@ class Stream:
     [
         ([b"PING", b"SELECT 0"], False),
         ([b"LPUSH jobs 1", b"LPOP jobs"], True),  # leaves no key behind
-        ([b"DEL expired", b"UNLINK gone", b"HDEL hash field"], False),
+        ([b"DEL expired", b"UNLINK gone", b"HDEL hash expired"], False),
+        ([b"HDEL hash kept"], True),
+        ([b"DEL lock"], True),
         ([b"DEL kept"], True),
         ([b"DEL session"], True),
     ],
 )
 def test_everything_but_an_expiry_comes_from_applications(commands: list[bytes], written: bool) -> None:
-    left = {b"expired": 20, b"gone": -2, b"kept": -1, b"session": 3_600_000}
+    left = {b"expired": 20, b"gone": -2, b"kept": -1, b"session": 3_600_000, b"lock": 20_000}
+
+    def ask(*words: Any) -> Any:
+        return [left[field] for field in words[4:]] if words[0] == "HPTTL" else left.get(words[1])
+
     flow: Any = Flow(cast(Relay, None), cast(Target, None), is_only=True)
     flow._shards = TargetShards(("node-1",), {})
     flow._databases = 16
     flow._stream = Stream([command.split() for command in commands])
     positions = dict.fromkeys((b"LPUSH", b"LPOP", b"DEL", b"UNLINK", b"HDEL"), ONE_KEY)
     flow._router = Router(flow._shards, positions, lambda _: [])
-    flow._writers = {
-        "node-1": SimpleNamespace(ask=lambda *words: left.get(words[1]), add=lambda *_: None, noted_offset=0, size=0)
-    }
+    flow._writers = {"node-1": SimpleNamespace(ask=ask, add=lambda *_: None, noted_offset=0, size=0)}
     assert flow.is_written(len(commands)) is written

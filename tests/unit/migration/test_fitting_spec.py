@@ -62,7 +62,7 @@ def test_users_come_along_unless_the_toolkit_has_them() -> None:
     ("facts", "spec", "said"),
     [
         ({"modules": frozenset({"ReJSON"})}, {"topology": "standalone"}, "module ReJSON"),
-        ({"keys": {0: 1, 3: 1}}, {"topology": "cluster"}, "other databases than 0 (3)"),
+        ({"scripts": 2}, {"topology": "standalone"}, "2 cached Lua scripts do not move"),
         ({"calls": {"sunionstore": 12, "get": 5}}, {"topology": "cluster"}, "SUNIONSTORE (12)"),
         ({"hidden": ("its users",)}, {"topology": "standalone"}, "may not read its users"),
     ],

@@ -10,14 +10,13 @@ from topologies.data.copy.target_shards import TargetShards
 from topologies.migration.flow import Flow
 from topologies.migration.shard_writer import Note
 from topologies.migration.stream_commands import Key, KeyPositions, Router
-from topologies.servers.replication_stream import packed
 
 
 @pytest.mark.parametrize("answered_by", ["commit", "finish"])
 def test_a_key_whose_last_change_the_target_refused_is_copied_again(answered_by: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The refusal comes with the next commit, or with the wait for the last one."""
     writer = MagicMock(size=0, noted_offset=0, **{"commit.return_value": [], "finish.return_value": []})
-    refusals = [[(0, packed("RESTORE", "cart", "0", "of another engine"))]]
+    refusals = [[(0, b"cart")]]
     getattr(writer, answered_by).side_effect = lambda *_: refusals.pop() if refusals else []
     shards = cast(TargetShards, MagicMock(**{"node_of.return_value": "node-1"}))
     flow: Any = Flow(MagicMock(), MagicMock(), is_only=True)

@@ -12,9 +12,10 @@ import pytest
 from topologies.migration import mirror
 from topologies.migration.flow import Flow, FlowProgress
 from topologies.migration.flows import Flows
-from topologies.migration.mirror import Events, KeyFollower, Mirror
+from topologies.migration.mirror import KeyFollower, Mirror
+from topologies.migration.notifications import Events
 from topologies.migration.relay import Relay
-from topologies.migration.source import Login, SourceServer
+from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.target import Target
 from topologies.servers.connect import open_client
 
@@ -76,7 +77,7 @@ class Reported:
 
 
 def follow(monkeypatch: pytest.MonkeyPatch, source: Server, copy: Server, events: Reported) -> KeyFollower:
-    monkeypatch.setattr(mirror, "open_client", lambda *_, **__: None)
+    monkeypatch.setattr(mirror, "binary_client", lambda *_: None)
     monkeypatch.setattr(mirror, "ScratchConnection", lambda *_: source)
     monkeypatch.setattr(mirror, "Events", lambda _: events)
     place = SourceServer("10.0.0.5", 6379, databases=1)
@@ -113,6 +114,7 @@ def test_a_stream_is_written_again_only_when_it_has_changed(monkeypatch: pytest.
         (["session hexpired", "other expired", "session hexpired", "session del"], False),
         (["session hexpired", "other del"], True),
         (["session hdel"], True),
+        (["redis-topologies:probe:1 set", "redis-topologies:probe:1 del"], False),
         (["session hexpired", "session del", "session del"], True),
     ],
 )
@@ -180,7 +182,7 @@ def test_flows_follow_while_a_new_process_reads_all_keys_again() -> None:
     target = SimpleNamespace(find_shards=lambda: None)
     flows = Flows([], cast(Target, target), print, lambda _: None, cast(Mirror, again))
     flow = SimpleNamespace(
-        open=lambda _: True, follow=follow, stale=0, lag_bytes=lambda: 0, offset=1, openings=1,
+        open=lambda _: True, follow=follow, stale=0, lag_bytes=lambda: 0, openings=1,
         progress=FlowProgress(),
     )  # fmt: skip
     flows.flows = [cast(Flow, flow)]

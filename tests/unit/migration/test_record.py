@@ -9,10 +9,21 @@ from tests.unit.observations import inventory_of
 from topologies.errors import Unreachable
 from topologies.migration import record
 from topologies.migration.record import Record
-from topologies.migration.source import Login, Source, SourceServer
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login, SourceServer
 from topologies.stack.inventory import Access, Credentials
 
 SOURCE = Source("standalone", "redis", "8.0.2", (SourceServer("10.0.0.5", 6379),), Login("admin", "old"), "shop")
+
+
+def test_the_record_of_an_earlier_release_opens(monkeypatch: pytest.MonkeyPatch) -> None:
+    server = {"host": "10.0.0.5", "port": 6379, "is_primary": True, "slots": [], "databases": 16, "announce_as": ""}
+    login = {"user": "admin", "password": "old", "ca": ""}
+    source = {"topology": "standalone", "engine": "redis", "version": "8.0.2", "servers": [server], "login": login, "stack": ""}
+    kept = {"source": source, "state": "moved", "users": {}, "is_mirrored": False, "compared": {"keys": 1, "offsets": [2]}}
+    monkeypatch.setattr(record, "relay_containers", lambda *_: {1: SimpleNamespace()})
+    monkeypatch.setattr(record, "read_file", lambda *_: kept)
+    assert record.read_record("cluster") == Record(replace(SOURCE, stack=""), "moved")
 
 
 @pytest.mark.parametrize(("stack", "is_up", "password"), [("shop", True, "new"), ("shop", False, "old"), ("", True, "old")])

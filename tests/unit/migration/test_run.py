@@ -14,7 +14,8 @@ from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed, HoldsData, Unreachable
 from topologies.migration import run
 from topologies.migration.record import Record
-from topologies.migration.source import Login, Source, SourceServer
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login, SourceServer
 from topologies.stack.inventory import Access, Credentials
 
 SOURCE = Source("standalone", "redis", "8.0.2", (SourceServer("10.0.0.5", 6379),), Login())
@@ -30,7 +31,7 @@ def test_what_applications_write_while_the_source_is_read_is_not_deleted(monkeyp
             raise problem
 
     names = (
-        "_present_targets", "_require_other_servers", "_is_closed_for", "require_room", "empty", "stack_as_target",
+        "_present_targets", "_is_closed_for", "require_room", "empty", "stack_as_target",
         "Containers", "Flows", "forget_everything",
     )  # fmt: skip
     mocks = {name: MagicMock() for name in names}

@@ -7,7 +7,8 @@ import pytest
 
 from topologies.errors import UsageError
 from topologies.migration import source
-from topologies.migration.source import Login, Source, SourceAddress, SourceServer
+from topologies.migration.source import Source, SourceAddress
+from topologies.migration.source_server import Login, SourceServer
 from topologies.servers.node_connections import Refused
 
 

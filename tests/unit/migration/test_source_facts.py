@@ -6,7 +6,8 @@ from types import SimpleNamespace
 import pytest
 
 from topologies.migration import source_facts
-from topologies.migration.source import Login, Source, SourceServer
+from topologies.migration.source import Source
+from topologies.migration.source_server import Login, SourceServer
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply
 

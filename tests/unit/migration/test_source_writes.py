@@ -5,7 +5,7 @@ from typing import cast
 
 import pytest
 
-from topologies.migration.source import SourceConnection
+from topologies.migration.source_server import SourceConnection
 from topologies.migration.source_writes import OWN_USER, SourceWrites, without_writes
 
 

@@ -1,5 +1,6 @@
 """What each shard of the target gets of a command that the source has run."""
 
+import hiredis
 import pytest
 
 from topologies.data.copy.target_shards import TargetShards
@@ -16,6 +17,7 @@ POSITIONS = {
     b"SET": ONE, b"INCR": ONE, b"EXPIRE": ONE, b"PEXPIREAT": ONE, b"RESTORE": ONE, b"XGROUP CREATE": KeyPositions(2, 2, 1, False),
     b"XGROUP": KeyPositions(0, 0, 0, False), b"MOVE": ONE, b"DEL": ALL, b"UNLINK": ALL, b"MSET": KeyPositions(1, -1, 2, False),
     b"RENAME": TWO, b"SUNIONSTORE": ALL, b"ZUNIONSTORE": KeyPositions(1, 1, 1, must_ask=True),
+    b"HPEXPIREAT": ONE, b"HINCRBY": ONE, b"HSETEX": ONE, b"SORT": KeyPositions(1, 1, 1, must_ask=True),
 }  # fmt: skip
 
 
@@ -27,16 +29,18 @@ def router(is_copied: bool = True, shards: TargetShards = HALVES) -> Router:
 
 def route(made: Router, *words: bytes) -> dict[str, bytes]:
     """What each shard gets, as words with spaces."""
-    found: dict[str, bytes] = {}
+    found: dict[str, list[bytes]] = {}
     for shard, wire in made.route(list(words), packed(*words)):
-        found[shard] = found.get(shard, b"") + b"|" * (shard in found) + b" ".join(wire.split(b"\r\n")[2::2])
-    return found
+        reader = hiredis.Reader()
+        reader.feed(wire)
+        found.setdefault(shard, []).extend(b" ".join(command) for command in iter(reader.gets, False))
+    return {shard: b"|".join(commands) for shard, commands in found.items()}
 
 
-def test_a_change_of_one_key_passes_as_it_is() -> None:
+def test_a_change_of_one_key_passes_after_its_guard() -> None:
     made = router()
-    assert route(made, b"INCR", b"foo") == {"b": b"INCR foo"}
-    assert route(made, b"XGROUP", b"CREATE", b"hello", b"g", b"0") == {"a": b"XGROUP CREATE hello g 0"}
+    assert route(made, b"INCR", b"foo") == {"b": b"KEYS 1 foo|INCR foo"}
+    assert route(made, b"XGROUP", b"CREATE", b"hello", b"g", b"0") == {"a": b"KEYS 1 hello|XGROUP CREATE hello g 0"}
     assert (made.stale, made.changed) == (set(), {(0, b"foo"), (0, b"hello")})
 
 
@@ -56,6 +60,7 @@ def test_before_its_key_was_copied_only_a_new_value_passes() -> None:
         (b"SET", b"foo", b"1", b"EX", b"10"),
         (b"RESTORE", b"foo", b"10", b"dump"),
         (b"RENAME", b"foo", b"bar"),
+        (b"SORT", b"foo", b"BY", b"weight:*", b"STORE", b"{foo}:2"),
         (b"SUNIONSTORE", b"foo", b"bar", b"hello"),
         (b"ZUNIONSTORE", b"foo", b"2", b"bar", b"hello"),
     ],
@@ -72,7 +77,7 @@ def test_commands_on_several_keys_are_divided_or_pass_when_the_keys_are_together
     made = router()
     assert route(made, b"MSET", b"foo", b"1", b"bar", b"2") == {"a": b"SET bar 2", "b": b"SET foo 1"}
     assert route(made, b"DEL", b"foo", b"{foo}:2", b"bar") == {"a": b"DEL bar", "b": b"DEL foo|DEL {foo}:2"}
-    assert route(made, b"RENAME", b"foo", b"{foo}:2") == {"b": b"RENAME foo {foo}:2"}
+    assert route(made, b"RENAME", b"foo", b"{foo}:2") == {"b": b"KEYS 1 foo {foo}:2|RENAME foo {foo}:2"}
     assert not made.stale
 
 
@@ -86,14 +91,32 @@ def test_a_command_on_a_stale_key_makes_the_others_stale() -> None:
 def test_databases() -> None:
     made = router(shards=TargetShards(("a",)))
     assert route(made, b"SELECT", b"3") == {}
-    assert route(made, b"INCR", b"foo") == {"a": b"INCR foo"}
-    assert route(made, b"MOVE", b"foo", b"5") == {"a": b"MOVE foo 5"}
-    assert made.changed == {(3, b"foo"), (5, b"foo")}
-    made.mark_stale([(3, b"foo"), (0, b"bar")])
+    assert route(made, b"INCR", b"foo") == {"a": b"KEYS 1 foo|INCR foo"}
+    assert route(made, b"MOVE", b"foo", b"5") == {}
+    assert made.stale == made.changed == {(3, b"foo"), (5, b"foo")}
     assert route(made, b"FLUSHDB") == {"a": b"FLUSHDB"}
-    assert made.stale == {(0, b"bar")}
+    assert made.stale == {(5, b"foo")}
+    assert route(made, b"swapdb", b"0", b"5") == {"a": b"SWAPDB 0 5"}
+    assert (0, b"foo") in made.stale & made.changed
     with pytest.raises(StartAgain, match="swapped"):
-        route(made, b"SWAPDB", b"0", b"3")
+        route(router(is_copied=False), b"SWAPDB", b"0", b"3")
+
+
+@pytest.mark.parametrize(
+    ("command", "guard"),
+    [
+        (b"PEXPIREAT foo 5", b"KEYS 1 foo"),
+        (b"SET foo 1 KEEPTTL", b"KEYS 1 foo"),
+        (b"SUNIONSTORE foo {foo}:2 {foo}:3", b"KEYS 2 {foo}:2 {foo}:3 foo"),
+        (b"HPEXPIREAT foo 5 GT FIELDS 2 a b", b"FIELDS foo a b"),
+        (b"HINCRBY foo a 1", b"FIELDS foo a"),
+        (b"HSETEX foo KEEPTTL FIELDS 2 a 1 b 2", b"FIELDS foo a b"),
+        (b"HSETEX foo PXAT 5 FIELDS 1 a 1", b"KEYS 1 foo"),
+        (b"RESTORE foo 5 dump REPLACE ABSTTL", b""),
+    ],
+)
+def test_a_command_runs_only_where_nothing_that_it_depends_on_has_expired(command: bytes, guard: bytes) -> None:
+    assert route(router(), *command.split())["b"].rpartition(b"|") == (guard, b"|" if guard else b"", command)
 
 
 def test_an_unknown_command_ends_the_migration() -> None:
