@@ -17,7 +17,8 @@ from topologies.data.stack_digest import digest_stack
 from topologies.migration.flows import Flows
 from topologies.migration.mirror import open_mirror
 from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, ReplicationRefused, remove_relays, start_relays
-from topologies.migration.source import Login, Source, SourceAddress, find_source
+from topologies.migration.source import Source, SourceAddress, find_source
+from topologies.migration.source_server import Login
 from topologies.migration.source_writes import source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source, stack_as_target
 from topologies.servers.application_client import application_client
@@ -64,18 +65,27 @@ def test_every_kind_of_write_arrives_on_both_ways(image: str) -> None:
             applications.set(f"key:{number}", "new")
             applications.delete(f"key:{number + 1000}")
             applications.rpush(f"queue:{number % 7}", number)
+        scores = [f"scores:{number}" for number in range(20)] if image == "redis-8.0" else []
+        for key in scores:
+            applications.hset(key, "total", 1)
+            applications.hexpire(key, 1000, "total")
         target = source_as_target(lambda: find_source(address, Login()), Login())
         with flows(stack_as_source(access), target, access, FROM_STACK) as back:
             back.copy()
             applications.set("key:1", "newer")
+            for key in scores:
+                applications.hincrbyfloat(key, "total", 0.5)  # replicas of Redis 8.0.2 drop the expiry of the field
             back.remove_surplus()
+            back.check_against(stack_as_source(access))
             back.compare()
             back.reach(offsets(access), 30)
+            back.correct_relays()
             back.compare_changed()
             back.remove_notes()
         with origin.client() as client:
             assert (client.get("key:0"), client.get("key:1"), client.get("key:1000")) == (b"new", b"newer", None)
             assert client.llen("queue:0") == 143
+            assert all(client.httl(key, "total")[0] > 0 for key in scores)
 
 
 def offsets(access: Access) -> Sequence[int]:
