@@ -19,7 +19,8 @@ def mark_left_volumes(inventory: Inventory) -> None:
         found = client.api.volumes(filters={"label": labels}).get("Volumes") or ()
         shards = {volume["Name"]: volume["Labels"][f"{LABEL_PREFIX}.shard"] for volume in found if volume["Name"] not in planned}
         for name, identity in read_files(client, stack, list(shards), image, "identity").items():
-            if is_due(identity, shards[name] == "0", inventory.topology):
+            # A node that still runs may join again after an interrupted update, and would lose its data at its next start.
+            if is_due(identity, shards[name] == "0", inventory.topology) and not client.api.containers(filters={"volume": name}):
                 copy_to_volume(stack, name, image, {"identity": LEFT}, inventory.engine_address(host))
 
 
