@@ -18,7 +18,6 @@ from topologies.paths import PROJECT_FOLDER
 from topologies.spec.fields_and_defaults import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
-from topologies.stack.ownership import owner_id
 from topologies.stack.rotation_phases import ROTATION_PREFIX
 
 PROJECT = "redis-topologies"
@@ -174,8 +173,3 @@ def read_spec(stack: str, values: Mapping[str, str], root: Path = PROJECT_FOLDER
     path = Path(values.get(SPEC_KEY, f"{SPECS}/{stack}.yaml"))
     overrides = {k: v for k, v in values.items() if k not in (SPEC_KEY, OWNER_KEY) and not k.startswith(ROTATION_PREFIX)}
     return load_spec(path if path.is_absolute() else root / path, overrides)
-
-
-def owner_of(stack: str, values: Mapping[str, str] | None = None) -> str:
-    """The owner id of a stack by its settings: that of the objects which it has adopted, else its own."""
-    return (settings(stack) if values is None else values).get(OWNER_KEY) or owner_id(stack)
