@@ -21,8 +21,7 @@ from topologies.spec.stack_name import STACK_NAME
 from topologies.stack import other_project
 from topologies.stack.absent_hosts import absent_hosts, excluded, resources_on
 from topologies.stack.inventory import Access, parse_access
-from topologies.stack.lock import UPDATE as UPDATE  # noqa: PLC0414 - callers of `up` take it from here
-from topologies.stack.lock import alone, require_none
+from topologies.stack.lock import UPDATE, alone
 from topologies.stack.ownership import WITHOUT_METADATA, backend_url, without_login
 from topologies.stack.pulumi_processes import locks_of, require_dead
 from topologies.stack.stack_config import PROJECT
@@ -153,12 +152,6 @@ def exists(stack: str) -> bool:
 
 
 # ---- locks ------------------------------------------------------------------------------------------------------------------
-
-
-def require_no_update(stack: str) -> None:
-    """Raises Busy while Pulumi changes the stack, also when `up` or `down` just prepares that."""
-    require_none(stack, UPDATE)
-    require_dead(stack, locks_of(stack))
 
 
 def release_stale_locks(stack: str) -> None:
