@@ -87,6 +87,11 @@ def renames(subject: Subject) -> None:
     container.rename(f"{container.name}-old")
 
 
+def freezes_the_server(subject: Subject) -> None:
+    script = 'for file in /proc/[0-9]*/comm; do grep -qs "server$" "$file" && kill -STOP "$(basename "${file%/*}")"; done; true'
+    assert subject.container("primary").exec_run(["sh", "-c", script]).exit_code == 0
+
+
 def joins_the_default_bridge(subject: Subject) -> None:
     engine().networks.get("bridge").connect(subject.container("replica"))
 

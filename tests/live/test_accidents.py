@@ -49,6 +49,7 @@ TO_SERVERS: dict[str, Accident] = {
     "eviction-changed": sends("replica", "CONFIG SET maxmemory-policy allkeys-lru"),
     "application-user-deleted": sends("primary", "ACL DELUSER app"),
     "admin-locked-out": sends("replica", "ACL SETUSER admin resetpass"),
+    "primary-frozen": accidents.freezes_the_server,
     "replica-promoted": sends("replica", "REPLICAOF NO ONE"),
     "primary-follows-nobody": sends("primary", "REPLICAOF 127.0.0.1 2"),
 }

@@ -1,12 +1,14 @@
 """The URL in the outputs of a plain replication takes writes after planned restarts, and follows a switchover."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 import redis
 
+from tests.drills.drilling import run_drill
 from tests.live.faults import roles
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, build_image, throw_away_stack
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
@@ -29,6 +31,16 @@ def write(url: str) -> None:
         assert client.incr("writes") > 0
 
 
+@pytest.mark.parametrize("change", [{"parameters.tcp-backlog": "300"}, {"limits.files": "19000"}], ids=["restart", "replacement"])
+def test_the_url_that_applications_hold_takes_writes_after_a_rolling_change(stack: Stack, change: dict[str, str]) -> None:
+    held = url_of(stack)
+    stack.configure(**change)
+    stack.up().ok().says("took the role of primary back")
+    write(held)
+    assert url_of(stack) == held
+    stack.script("status").ok()
+
+
 def test_a_switchover_publishes_the_new_primary_and_an_update_keeps_it(stack: Stack) -> None:
     before = url_of(stack)
     stack.script("switchover").ok().says("applications reach the primary at")
@@ -42,16 +54,6 @@ def test_a_switchover_publishes_the_new_primary_and_an_update_keeps_it(stack: St
     assert not [password for password in stack.outputs()["credentials"].values() if password in state]
 
 
-@pytest.mark.parametrize("change", [{"parameters.tcp-backlog": "300"}, {"limits.files": "19000"}], ids=["restart", "replacement"])
-def test_the_url_that_applications_hold_takes_writes_after_a_rolling_change(stack: Stack, change: dict[str, str]) -> None:
-    held = url_of(stack)
-    stack.configure(**change)
-    stack.up().ok().says("took the role of primary back")
-    write(held)
-    assert url_of(stack) == held
-    stack.script("status").ok()
-
-
 def test_status_objects_when_the_primary_has_handed_over_and_its_successor_can_be_published(stack: Stack) -> None:
     access = stack.access()
     stack.container(str(access.inventory.published_primary)).restart()
@@ -61,6 +63,14 @@ def test_status_objects_when_the_primary_has_handed_over_and_its_successor_can_b
     stack.script("switchover", "--to", primary).ok()
     write(url_of(stack))
     stack.script("status").ok()
+
+
+def test_a_drill_leaves_the_role_where_it_found_it(stack: Stack, tmp_path: Path) -> None:
+    held = url_of(stack)
+    build_image("client")
+    run_drill(stack, "stop-primary", tmp_path).says("took the role of primary back")
+    write(held)
+    stack.up("--refresh", "--expect-no-changes").ok()
 
 
 def test_a_takeover_publishes_the_new_primary_and_leaves_the_old_one_stopped(stack: Stack) -> None:

@@ -8,7 +8,7 @@ from docker.errors import APIError
 from topologies.byte_sizes import MIB
 from topologies.converge.restart_order import accepts_loss
 from topologies.converge.wait_until_settled import await_settled
-from topologies.errors import CheckFailed
+from topologies.errors import CheckFailed, Unreachable
 from topologies.health.container_comparison import declared_container, live_container
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.revival import Attachment, networks_of, revive
@@ -17,6 +17,9 @@ from topologies.servers.node_connections import Fleet, LoginRefused, Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 Report = Callable[[str], None]
+
+CONTINUE = "if grep -qs '^State:.T' /proc/[0-9]*/status; then kill -CONT -1; echo continued; fi"
+"""Runs in the container of a node, and so reaches only its processes."""
 
 
 def revive_nodes(inventory: Inventory, report: Report) -> None:
@@ -59,17 +62,23 @@ def restore_container_settings(inventory: Inventory, report: Report) -> None:
             raise CheckFailed(f"{node.container} does not take its declared settings: {error.explanation or error}") from None
 
 
-def restore_admin_login(access: Access, report: Report) -> None:
-    """Restart nodes that lock `admin` out, one after the other: a server reads its declared users when it starts.
+def regain_control(access: Access, report: Report) -> None:
+    """Let servers continue that were stopped by a signal, and restart those that lock `admin` out, one after the other.
 
-    Raises CheckFailed when that would cost data, or does not help.
+    A server reads its declared users when it starts. Raises CheckFailed when a restart would cost data, or does not help.
     """
     inventory = access.inventory
     with Fleet(access) as fleet:
-        locked = {name for name, answer in fleet.each(lambda link: link.ask("ACL", "USERS")).items() if _is_lockout(answer)}
-        for node, _api, found in _own_containers(inventory) if locked else ():
-            if node.name in locked and _serves_declared_ports(inventory, node, found):
+        answers = fleet.each(lambda link: link.ask("ACL", "USERS"))
+        locked = {name for name, answer in answers.items() if _is_lockout(answer)}
+        hung = {name for name, answer in answers.items() if isinstance(answer, Unreachable) and "did not answer" in str(answer)}
+        for node, _api, found in _own_containers(inventory) if locked or hung else ():
+            if not _serves_declared_ports(inventory, node, found):
+                continue
+            if node.name in locked:
                 _restart(fleet, inventory, node, report)
+            elif node.name in hung and Containers(inventory).run(node, CONTINUE):
+                report(f"{node.name} was stopped by a signal, and continues")
 
 
 def _is_lockout(answer: object) -> bool:
@@ -77,7 +86,7 @@ def _is_lockout(answer: object) -> bool:
 
 
 def _serves_declared_ports(inventory: Inventory, node: NodeEntry, container: Mapping[str, Any]) -> bool:
-    """Then the server that refused the login is the one in this container, and no stranger."""
+    """Then the server that was asked is the one in this container, and no stranger."""
     declared, live = declared_container(inventory, node), live_container(container)
     return all(live[fact] == declared[fact] for fact in ("state", "published ports"))
 

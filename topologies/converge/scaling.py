@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from topologies.byte_sizes import format_bytes
 from topologies.converge.actions import Action, Addresses, act
-from topologies.converge.containers import restore_admin_login, restore_container_settings, revive_nodes
+from topologies.converge.containers import regain_control, restore_container_settings, revive_nodes
 from topologies.converge.converge import ConvergeResult, converge, default_seconds, reach_shape, refuse_strangers
 from topologies.converge.leaving_nodes import (
     Change,
@@ -59,7 +59,7 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
         _change_topology(access, change, report)
     else:
         revive_nodes(access.inventory, report)
-        restore_admin_login(access, report)
+        regain_control(access, report)
     gone = frozenset(node.address for node in change.leaving)
     result = converge(access, report, gone=gone, is_other_trust=change.is_other_trust)
     restore_container_settings(access.inventory, report)
