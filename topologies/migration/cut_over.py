@@ -21,7 +21,7 @@ from topologies.migration.flows import Flows, Report, Say, Status, now_ms, remov
 from topologies.migration.obstacles import require_no_obstacle, require_same_time
 from topologies.migration.record import Record, prepared_record, read_record, refuse_during_return, write_record
 from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, forget_everything, remove_relays, start_relays, stop_relays
-from topologies.migration.release import open_source, writable_source
+from topologies.migration.release import open_source, present_source, writable_source
 from topologies.migration.return_risk import find_return_risk, require_same_data
 from topologies.migration.run import resumed
 from topologies.migration.source import Source, no_return_to
@@ -88,8 +88,9 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
             return None
         with ExitStack() as resources:
             flows = resources.enter_context(resumed(record, access, say, report))
-            writes = resources.enter_context(source_writes(record.source, are_stopped, _followed(flows, record.source)))
-            record = replace(record, source=writes.identified(record.source))
+            source = _with_present_replicas(record.source)
+            writes = resources.enter_context(source_writes(source, are_stopped, _followed(flows, source)))
+            record = replace(record, source=writes.identified(source))
             require_same_time(record.source, stack_as_source(access))
             # After a cut-over that was killed, users may be refused already, and others new.
             refused = record.with_writers(writes.read_writers()) if record.users else record.with_users(writes.read_users())
@@ -97,6 +98,7 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
 
             @contextmanager
             def prepare() -> Iterator[Steps]:
+                _require_same_shards(source, present_source(source, source.login))
                 write_record(stack, refused)
                 close_next_starts(containers, nodes, f"{CHECK}{record.source.name}")  # what applications write is not given up
                 primaries = [access.inventory.node(name) for name in flows.shards]  # the others follow
@@ -225,6 +227,20 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
 
         with source_writes(present, expected=_followed(flows, present)) as writes:
             return _switch(flows, present, writes, Turn(prepare, undo=lambda: reopen_nodes(access, containers, nodes)), say)
+
+
+def _with_present_replicas(source: Source) -> Source:
+    """The source with the replicas that it has got since the copy; they have to refuse writes, too."""
+    present, known = present_source(source, source.login), {str(server) for server in source.servers}
+    _require_same_shards(source, present)
+    added = (server for server in present.servers if not server.is_primary and str(server) not in known)
+    return replace(source, servers=(*source.servers, *added))
+
+
+def _require_same_shards(source: Source, present: Source) -> None:
+    """Raises CheckFailed after a reshard of the source: to a relay, keys that move to a new shard look deleted."""
+    if {server.slots for server in source.primaries} != {server.slots for server in present.primaries}:
+        raise CheckFailed("slots of the source have moved since the copy; copy everything again with `scripts/migrate.py run`")
 
 
 def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:

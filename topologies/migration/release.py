@@ -20,10 +20,10 @@ from topologies.stack.pulumi import load_access
 def writable_source(record: Record, writes: SourceWrites) -> Iterator[Target]:
     """The source as a target, with a user who may write while all others may not."""
     with writes.own_user(record.source.login) as login:
-        yield source_as_target(lambda: _present_source(record.source, login), login)
+        yield source_as_target(lambda: present_source(record.source, login), login)
 
 
-def _present_source(source: Source, login: Login) -> Source:
+def present_source(source: Source, login: Login) -> Source:
     """The source as it is now. On several hosts, the nodes of a stack announce addresses that are out of reach here."""
     if source.stack:
         with suppress(ToolkitError):  # it was made by another project

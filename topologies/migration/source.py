@@ -250,6 +250,11 @@ def _primary_of(replica: SourceServer, fields: Mapping[str, str], login: Login) 
 
 def _cluster(connection: SourceConnection, fields: Mapping[str, str], first: SourceServer, login: Login) -> Source:
     answer = text(connection.ask("CLUSTER", "NODES"))
+    if failing := next((node for node in cluster_nodes(answer) if node.is_failing and node.slots), None):
+        raise CheckFailed(
+            f"the primary {failing.address}:{failing.port} of the cluster is failing, so its keys would stay behind; run the "
+            "command again when it is back, or a replica has taken over"
+        )
     nodes = [node for node in cluster_nodes(answer) if not node.is_failing and not node.in_handshake]
     if any(node.open_slots for node in nodes):
         raise CheckFailed("the cluster is moving slots; wait until that has ended, or fix it with redis-cli --cluster fix")

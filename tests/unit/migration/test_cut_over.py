@@ -63,6 +63,7 @@ def records(monkeypatch: pytest.MonkeyPatch) -> list[Record]:
         writes.are_stopped = are_stopped
         return nullcontext(writes)
 
+    monkeypatch.setattr(cut_over, "present_source", lambda source, _: source)
     for name in ("require_same_time", "stack_as_source"):
         monkeypatch.setattr(cut_over, name, MagicMock())
     monkeypatch.setattr(cut_over, "alone", always(None))
@@ -91,6 +92,23 @@ def test_users_who_came_after_a_killed_cut_over_get_their_rules_back_too(
         cut_over.cut_over(ACCESS, False, lambda _: None, lambda _: None)
     assert records[0].users == {"10.0.0.5:6379": ["user old on +@all", "user new on +@all"]}
     assert next_starts
+
+
+@pytest.mark.usefixtures("next_starts")
+def test_a_replica_that_came_after_the_copy_is_remembered(records, monkeypatch):
+    servers = (*RECORD.source.servers, SourceServer("10.0.0.6", 6379, is_primary=False))
+    monkeypatch.setattr(cut_over, "present_source", lambda source, _: replace(source, servers=servers))
+    with pytest.raises(Killed):
+        cut_over.cut_over(ACCESS, False, print, print)
+    assert records[0].source.servers == servers
+
+
+def test_a_source_that_was_resharded_since_the_copy_is_not_cut_over(records, monkeypatch):
+    servers = (SourceServer("10.0.0.5", 6379, slots=((0, 99),)), SourceServer("10.0.0.6", 6379, slots=((100, 16383),)))
+    monkeypatch.setattr(cut_over, "present_source", lambda source, _: replace(source, servers=servers))
+    with pytest.raises(CheckFailed, match="slots of the source have moved"):
+        cut_over.cut_over(ACCESS, False, print, print)
+    assert not records
 
 
 def test_the_stack_stays_closed_while_applications_still_write(records: list[Record], next_starts: list[str]) -> None:

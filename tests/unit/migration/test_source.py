@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from topologies.errors import UsageError
+from topologies.errors import CheckFailed, UsageError
 from topologies.migration import source
 from topologies.migration.source import Source, SourceAddress
 from topologies.migration.source_server import Login, SourceServer
@@ -49,3 +49,14 @@ def test_a_service_that_hides_its_settings_has_the_default_number_of_databases(m
 
     monkeypatch.setattr(source, "SourceConnection", lambda *_: nullcontext(SimpleNamespace(ask=ask)))
     assert source._databases(SourceServer("10.0.0.5", 6379), {"db0": "keys=1"}, Login()) == 16
+
+
+def test_a_cluster_with_a_failing_primary_does_not_move_without_its_keys():
+    nodes = "a 10.0.0.5:6379@16379 myself,master - 0 0 1 connected 0-99\nb 10.0.0.6:6379@16379 master,fail - 0 0 2 connected 100"
+    with pytest.raises(CheckFailed, match=r"10\.0\.0\.6:6379 of the cluster is failing"):
+        source._cluster(SimpleNamespace(ask=lambda *_: nodes), {}, SourceServer("10.0.0.5", 6379), Login())
+
+
+def test_announced_host_names_are_read():
+    nodes = "a 10.0.0.5:6379@16379,one.example,shard-id=1 master\nb 10.0.0.6:6379@16379 master\n"
+    assert source._host_names(nodes) == {"a": "one.example", "b": ""}
