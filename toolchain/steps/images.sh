@@ -41,6 +41,7 @@ describe() { docker image inspect --format '{{index .Config.Labels "org.opencont
 
 # mirror LABEL: the address of the archive "Debian" or "Debian-Security" that this machine's apt uses.
 mirror() {
+    # shellcheck disable=SC2016 # apt's own placeholders
     apt-get indextargets --format '$(CREATED_BY)|$(LABEL)|$(COMPONENT)|$(SITE)' |
         awk -F '|' -v label="$1" '$1 == "Packages" && $2 == label && $3 == "main" {print $4; exit}'
 }
@@ -151,6 +152,7 @@ provide() {
         rm -f "$tarball"
     fi
     if [ "$REBUILD" -eq 1 ] || [ "$(image_definition "$tag")" != "$definition" ]; then
+        # shellcheck disable=SC2015 # both are tests
         is_root && command -v debootstrap >/dev/null 2>&1 || die "$EXIT_UNREACHABLE" "$tag is not in this engine and building it needs" \
             "root and debootstrap (Debian); build it on such a machine and move it (docker save | docker load)," \
             "or name another image in the spec: engine.image"

@@ -59,6 +59,7 @@ rdb_checker() { command -v redis-check-rdb || command -v valkey-check-rdb; }
 cut_zero_tail() {
     checker=$(aof_checker) || return 0
     for log in "$DATA"/appendonlydir/*.incr.aof; do
+        # shellcheck disable=SC2015 # both are tests
         [ -s "$log" ] && [ "$(tail -c 1 "$log" | tr -d '\000' | wc -c)" -eq 0 ] || continue
         good=$("$checker" "$log" 2>/dev/null < /dev/null | sed -n 's/.*ok_up_to=\([0-9]*\),.*/\1/p')
         size=$(wc -c < "$log")

@@ -30,6 +30,7 @@ primary_elsewhere() {
 # primary:ADDRESS: it serves as primary; unsure: it came back as primary, and nobody has confirmed it (confirm.sh);
 # mine: it follows this node; other: it follows another one; blank: it has no role yet.
 peer_view() {
+    # shellcheck disable=SC2046 # one argument for each line
     set -- "$1" $(ask admin "$1" "$PORT" ROLE | tr -d '\r' | head -n 2)
     case ${2:-},${3:-} in
         master,*)
@@ -57,6 +58,7 @@ majority_of_sentinels() {
 majority_of() {
     for candidate in $(printf '%s\n' "$1" | sort -u); do
         votes=$(printf '%s\n' "$1" | grep -cxF "$candidate")
+        # shellcheck disable=SC2086 # counts the words
         [ $((votes * 2)) -gt "$(set -- $SENTINELS; echo $#)" ] && echo "$candidate"
     done
 }
@@ -132,6 +134,7 @@ wait_for_failover() {
 settle_append_only() {
     declared=$(sed -n 's/^appendonly //p' "$shared/declared.conf" | tail -n 1)
     append_only=$(last_append_only)
+    # shellcheck disable=SC2012 # the server names these files
     log=$(ls -t "$DATA"/appendonlydir/*.aof 2>/dev/null | head -n 1)
     if [ -z "$append_only" ]; then # a new volume, or one of an earlier release: the newest data counts
         append_only=$declared
@@ -142,6 +145,7 @@ settle_append_only() {
         say "appendonly is $declared, but the data is as with $append_only: starting so, the next \`pulumi up\` switches"
 }
 
+# shellcheck disable=SC2010 # the server names these files
 has_data() { ! has_lost_its_log && ls "$DATA"/appendonlydir/*.aof "$DATA/dump.rdb" 2>/dev/null | grep -q .; }
 
 # Settings of this node alone: its identity, its certificate and the address that it announces.
