@@ -8,6 +8,7 @@ from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
 from topologies.health.observation import NodeState, Observation
 from topologies.servers.replies import Replication
+from topologies.stack.inventory import Access, Credentials
 from topologies.switchover import Switch, Switched, decide, describe, info_moment
 
 
@@ -70,10 +71,27 @@ def test_a_successor_is_announced_only_when_it_is_certain() -> None:
     assert describe(Switch(1, old, to, takeover=False), "sentinel") == "shard 1: node-1 -> the replica that the sentinels choose"
 
 
+def access_of(topology: str) -> Access:
+    return Access(inventory=inventory_of(topology), credentials=Credentials.of({}))
+
+
+def test_a_new_primary_that_could_not_be_published_is_no_success(monkeypatch, capsys):
+    def publish(*_):
+        raise CheckFailed("an update is running")
+
+    monkeypatch.setattr(script, "load_access", lambda _stack: access_of("replication"))
+    monkeypatch.setattr(script, "switchover", lambda *_, **__: Switched(1, "node-1", "node-3", 0.5))
+    monkeypatch.setattr(script, "publish_primary", publish)
+    assert exit_code(script.main, ["--stack", "shop"]) == ExitCode.MISSED
+    assert "`scripts/switchover.py --stack shop --to node-3` publishes node-3" in capsys.readouterr().err
+
+
 def test_another_replica_than_the_named_one_is_no_success(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(script, "load_access", lambda _stack: None)
+    monkeypatch.setattr(script, "load_access", lambda _stack: access_of("sentinel"))
+    monkeypatch.setattr(script, "observe", lambda _access: pytest.fail("sentinels have no URL to compare"))
+    monkeypatch.setattr(script, "publish_primary", lambda *_: pytest.fail("sentinels have no URL to publish"))
     monkeypatch.setattr(script, "switchover", lambda *_, **__: Switched(1, "node-1", "node-3", 0.5))
     assert exit_code(script.main, ["--stack", "shop", "--to", "node-3"]) == ExitCode.OK
     assert exit_code(script.main, ["--stack", "shop", "--to", "node-2"]) == ExitCode.MISSED
