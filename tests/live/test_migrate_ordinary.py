@@ -84,6 +84,8 @@ def test_renewed_keys_in_several_databases_move_there_and_back(stack, admin):
 def test_a_key_that_the_stack_has_lost_since_the_copy_stops_the_cut_over(stack, admin):
     with plain_source(*QUICK, password=PASSWORD) as source, source.client() as client:
         client.mset({"kept": 1, "lock": 1})
+        admin().set("present", 1)
+        migrate(stack, "plan", "--from", source.url).ok().says("--replace gives them up")
         migrate(stack, "run", "--from", source.url, "--replace").ok()
         admin().delete("kept")
         migrate(stack, "cut-over").failed(ExitCode.MISSED).says("does not hold what the source holds", "--again")
@@ -188,8 +190,7 @@ def test_a_module_is_no_obstacle_until_it_has_keys(stack, admin, tmp_path):
         for command in ("plan", "run"):
             migrate(stack, command, "--from", url, password="").failed(ExitCode.MISSED).says("key index on", "unused-ty")
         client.set("index", "plain")
-        admin().set("present", 1)
-        migrate(stack, "plan", "--from", url, password="").ok().says("notify-keyspace-events KA", "--replace gives them up")
+        migrate(stack, "plan", "--from", url, password="").ok().says("notify-keyspace-events KA")
         client.config_set("notify-keyspace-events", "KA")
         migrate(stack, "run", "--from", url, "--replace", password="").ok().says("reading its keys instead")
         client.set("later", 1)
