@@ -69,3 +69,11 @@ def test_ten_lines_make_a_cluster_and_an_application_that_uses_it(installation: 
         wait_until("a counted visit", lambda: "" if web.logs() == b"1\n" else web.logs().decode() or "no output", 20)
         status = json.loads(program.run("redis-topologies", "status", "--json"))
         assert (status["stack"], status["state"]) == (stack, "ok")
+
+        def volumes() -> list[str]:
+            return [volume.name for volume in engine().volumes.list(filters={"label": f"redis-topologies.stack={stack}"})]
+
+        program.run("redis-topologies", "down")
+        assert len(volumes()) == 6, "the data is kept"
+        program.run("redis-topologies", "down", "--data", "delete")
+        assert volumes() == []
