@@ -23,7 +23,7 @@ from topologies.migration.record import Record, prepared_record, read_record, re
 from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, forget_everything, remove_relays, start_relays, stop_relays
 from topologies.migration.release import open_source, present_source, writable_source
 from topologies.migration.return_risk import find_return_risk, require_same_data
-from topologies.migration.run import resumed
+from topologies.migration.run import require_limits, resumed
 from topologies.migration.source import Source, no_return_to
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
@@ -99,6 +99,7 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
             @contextmanager
             def prepare() -> Iterator[Steps]:
                 _require_same_shards(source, present_source(source, source.login))
+                require_limits(access, say)
                 write_record(stack, refused)
                 close_next_starts(containers, nodes, f"{CHECK}{record.source.name}")  # what applications write is not given up
                 primaries = [access.inventory.node(name) for name in flows.shards]  # the others follow

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
+from topologies.data.copy.snapshot_requirements import server_fields
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
@@ -22,6 +23,7 @@ from topologies.migration.source_check import SourceCheck
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
+from topologies.servers.replies import data_memory_bytes
 
 T = TypeVar("T")
 
@@ -178,6 +180,10 @@ class Flows:
         """Copy those keys from the source, to which nobody may write."""
         for _, check in self._checks:
             check.correct()
+
+    def source_bytes(self) -> int:
+        """The memory that the data takes in all relays."""
+        return sum(data_memory_bytes(server_fields(flow.control)) for flow in self.flows)
 
     def histories(self) -> list[str]:
         """The replication id of the server that each relay follows."""

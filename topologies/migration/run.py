@@ -62,8 +62,8 @@ def copy_source(
                     flows = _begin(source, access, replace, again or beginning > 1, say, report)
                     resources.callback(flows.close)
                     flows.copy()
-                    _require_limits(access, say)
                     compared = flows.compare()
+                    require_limits(access, say)
                     if flows.mirror:
                         flows.mirror.settle()  # raises when it could not follow the source until now
                     return flows.status("in sync"), compared
@@ -84,8 +84,8 @@ def resumed(record: Record, access: Access, say: Say, report: Report) -> Iterato
     try:
         if not flows.open():
             raise CheckFailed(f"nothing was copied yet: {again}")
+        require_limits(access, say, flows.source_bytes())
         flows.copy()
-        _require_limits(access, say)
         yield flows
     except StartAgain as error:
         raise CheckFailed(f"{error}: {again}") from None
@@ -174,14 +174,18 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Say,
     return flows
 
 
-def _require_limits(access: Access, say: Say) -> None:
-    """Raises CheckFailed when a copy takes more memory than its servers have once they are open: the source may have grown."""
+def require_limits(access: Access, say: Say, coming_bytes: int = 0) -> None:
+    """Raises CheckFailed when a copy takes more memory than its servers have once they are open: the source may have grown.
+
+    `coming_bytes` is what all of them will hold together when they have caught up.
+    """
+    primaries = _present_targets(access, say).primaries
 
     def find_problem(link: Link) -> str | None:
         data_bytes = data_memory_bytes(info_fields(text(link.ask("INFO", "memory"))))
-        return read_capacity(link, access.inventory).memory_problem(data_bytes)
+        return read_capacity(link, access.inventory).memory_problem(max(data_bytes, coming_bytes / len(primaries)))
 
-    with Fleet(access, [access.inventory.node(name) for name in _present_targets(access, say).primaries]) as fleet:
+    with Fleet(access, [access.inventory.node(name) for name in primaries]) as fleet:
         problems = fleet.each(find_problem)
     for name, problem in problems.items():
         if isinstance(problem, ToolkitError):

@@ -67,6 +67,8 @@ class ShardWriter(TargetConnection):
         self._replies: Any = hiredis.Reader(replyError=Refused)
         self._expected = 0
         """Replies that have not come yet."""
+        self._was_closed = False
+        """Changes may have been lost with the connection: only a new writer, which reads the note, may go on."""
         self._collected: list[bytes] = []
         self._selected = 0
         self.size = 0
@@ -159,7 +161,7 @@ class ShardWriter(TargetConnection):
                 raise self.refusal(Refused(error.replace("non local key", "MOVED")))
 
     def close(self) -> None:
-        self._expected = 0
+        self._expected, self._was_closed = 0, True
         super().close()
 
     def _change_stale(self, change: str, keys: Iterable[Key]) -> None:
@@ -168,6 +170,8 @@ class ShardWriter(TargetConnection):
             self.add(0, packed(change, self._stale_name, *members[start : start + MEMBERS]))
 
     def _send(self, commands: bytes, replies: int) -> None:
+        if self._was_closed:
+            self._lost(ConnectionError("the connection has broken"))
         try:
             self._connection._sock.sendall(commands)
         except OSError as error:

@@ -64,7 +64,7 @@ def records(monkeypatch: pytest.MonkeyPatch) -> list[Record]:
         return nullcontext(writes)
 
     monkeypatch.setattr(cut_over, "present_source", lambda source, _: source)
-    for name in ("require_same_time", "stack_as_source"):
+    for name in ("require_limits", "require_same_time", "stack_as_source"):
         monkeypatch.setattr(cut_over, name, MagicMock())
     monkeypatch.setattr(cut_over, "alone", always(None))
     monkeypatch.setattr(cut_over, "resumed", always(flows))

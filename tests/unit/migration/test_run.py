@@ -83,9 +83,11 @@ def test_a_new_password_counts_from_the_next_run_on(kept: list[Record], monkeypa
         run.copy_source(replace(SOURCE, login=Login(password="new")), ACCESS)
 
 
-@pytest.mark.parametrize(("used_bytes", "fits"), [(100_000_000, True), (120_000_000, False)])
+@pytest.mark.parametrize(
+    ("used_bytes", "coming_bytes", "fits"), [(100_000_000, 0, True), (120_000_000, 0, False), (0, 120_000_000, False)]
+)
 def test_the_stack_opens_only_when_the_data_fits_under_the_limits_that_come_back(
-    used_bytes: int, fits: bool, monkeypatch: pytest.MonkeyPatch
+    used_bytes: int, coming_bytes: int, fits: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The source has grown since the copy began. During a copy, servers have no limit."""
     access = Access(inventory=inventory_of("sentinel", memory={"maxmemory": "100mb"}), credentials=Credentials.of({}))
@@ -93,7 +95,7 @@ def test_the_stack_opens_only_when_the_data_fits_under_the_limits_that_come_back
     fleet = FakeFleet(access.inventory, config)
     for link in fleet.links.values():
         link.info = f"used_memory:{used_bytes}\r\n"
-    flows = SimpleNamespace(open=lambda: True, copy=lambda: None, close=lambda: None)
+    flows = SimpleNamespace(open=lambda: True, copy=lambda: None, close=lambda: None, source_bytes=lambda: coming_bytes)
     monkeypatch.setattr(run, "_present_targets", lambda *_: TargetShards(("node-1",)))
     monkeypatch.setattr(run, "Fleet", lambda *_: nullcontext(fleet))
     monkeypatch.setattr(run, "_left", lambda *_: flows)
