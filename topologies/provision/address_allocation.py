@@ -96,6 +96,8 @@ def allocate(
         shadowing = {
             index for index in range(INDEX_COUNT) if any(subnet_of(index).overlaps(route.subnet) for route in state.routes)
         }
+        if len(taken) == INDEX_COUNT and spec.network.subnet and spec.network.port_base:
+            taken = set()  # the stack takes nothing that belongs to its index
         index = choose_index(stack, taken | shadowing if len(taken | shadowing) < INDEX_COUNT else taken)
     found = addressing_of(spec, index)
     return replace(found, automatic=_automatic_addresses(spec, stack, found, state))

@@ -4,6 +4,9 @@ from dataclasses import replace
 from ipaddress import IPv4Network
 from typing import Any
 
+import pytest
+
+from topologies.errors import InvalidInput
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
 from topologies.hosts.host_network import Route
 from topologies.plan.addresses import preferred_index
@@ -125,3 +128,13 @@ def test_what_the_user_declared_is_taken_as_it_is() -> None:
     found = allocate(spec, "shop", EngineState("local"))
     assert found.address(10) == "10.50.0.10"
     assert found.host_port(10) == 7010
+
+
+def test_declared_addresses_work_when_all_default_ones_are_taken() -> None:
+    """It is what the refusal advises."""
+    state = EngineState("local", networks=(FoundNetwork("all", ("10.0.0.0/8",), {}),))
+    with pytest.raises(InvalidInput, match=r"set network\.subnet and network\.port_base"):
+        allocate(SPEC, "shop", state)
+    spec = Spec(topology="cluster", network={"subnet": "192.168.77.0/24", "port_base": 7000})
+    found = allocate(spec, "shop", state)
+    assert (str(found.subnet), found.port_base) == ("192.168.77.0/24", 7000)
