@@ -67,7 +67,7 @@ verify: ## Check the running stack against what is declared: STACK=
 	@$(ENV); python scripts/verify.py --stack "$$STACK" $$ARGS
 
 check: ## Lint, types, unit and program tests; needs neither Docker nor Pulumi
-	@$(MAKE) lint; $(ENV); pytest -q -n 2 --dist worksteal tests/unit tests/program
+	@$(MAKE) lint; $(ENV); pytest -q -n 2 --dist loadfile tests/unit tests/program
 
 test: ## make check, then every topology, backup, restore, failover and drills on throw-away stacks; ARGS= goes to those
 	@$(MAKE) check

@@ -27,7 +27,8 @@ def requests(monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     answer = MockMonitor.RegisterResource
 
     def recorded(monitor: MockMonitor, request: Any) -> Any:
-        found[request.name] = request
+        if request.type != "pulumi:pulumi:Stack":  # the mocks register it themselves, in the first test of a process
+            found[request.name] = request
         return answer(monitor, request)  # type: ignore[no-untyped-call]
 
     monkeypatch.setattr(MockMonitor, "RegisterResource", recorded)
