@@ -1,0 +1,38 @@
+"""The container of a node, for Pulumi and for throwaway stacks. Pure.
+
+A change here replaces the nodes of every stack. `provision/node_container.py` must know of it, so that they go one at a time.
+"""
+
+from topologies.hosts.container import MIB, ContainerDescription, HealthCheck, Mount, Port
+from topologies.plan.config_files import CONFIG, DATA, health_command, start_command
+from topologies.plan.nodes import Plan, PlannedNode
+
+HEALTH_SECONDS = 10
+CHECKS_PER_SECOND = 1
+"""Most health checks on one Docker host. Each starts a process in a container and takes some 0.15 s of CPU time."""
+
+
+def node_description(plan: Plan, node: PlannedNode) -> ContainerDescription:
+    """The node needs the plan's network, and its files on the plan's configuration volume."""
+    limits = plan.spec.limits
+    nodes_on_host = len(plan.on_host(node.docker_host).nodes)
+    interval = max(HEALTH_SECONDS, -(-nodes_on_host // CHECKS_PER_SECOND))
+    return ContainerDescription(
+        image=plan.image,
+        command=start_command(node),
+        labels=node.labels,
+        name=node.container,
+        hostname=node.name,
+        user=plan.user,
+        mounts=[Mount(plan.config_volume, CONFIG), Mount(node.volume, DATA, writable=True)],
+        network=plan.network,
+        address=node.announced_address,
+        ports=[Port(inside, outside, node.host) for inside, outside in node.published.items()],
+        memory_mib=-(-node.memory_limit_bytes // MIB),
+        pids=None,
+        ulimits={"nofile": limits.files, "nproc": limits.processes},
+        sysctls={"net.core.somaxconn": "1024"},
+        restart=node.restart,
+        stop_seconds=node.stop_timeout_seconds,
+        health=HealthCheck(health_command(node), interval, timeout_seconds=3, retries=3),
+    )

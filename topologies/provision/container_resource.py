@@ -1,0 +1,89 @@
+"""Makes a Pulumi resource of the description of a container."""
+
+from collections.abc import Mapping
+
+import pulumi
+import pulumi_docker as docker
+
+from topologies.hosts.container import (
+    DEFAULT_NETWORK,
+    LOG_OPTIONS,
+    NO_NETWORK,
+    NO_NEW_PRIVILEGES,
+    ContainerDescription,
+    HealthCheck,
+)
+from topologies.provision.docker_hosts import label_args
+
+
+def container_resource(
+    name: str, description: ContainerDescription, outputs: Mapping[str, pulumi.Input[str]], opts: pulumi.ResourceOptions
+) -> docker.Container:
+    """A running container. `outputs` take the place of names of image, volumes and network, so that it depends on those.
+
+    An input that is added or changed here replaces the nodes of every stack. The provider cannot limit `pids`, and removes
+    anonymous volumes with their container.
+    """
+    if description.device_rules or description.oom_score or description.auto_remove:
+        raise ValueError(f"{description.name} is a Pulumi resource, so it cannot have device_rules, oom_score or auto_remove")
+
+    def resolved(text: str) -> pulumi.Input[str]:
+        return outputs.get(text, text)
+
+    def volume(source: str | None, target: str, writable: bool) -> docker.ContainerVolumeArgs:
+        path = source if source and source.startswith("/") else None
+        named = resolved(source) if source and not path else None
+        return docker.ContainerVolumeArgs(
+            volume_name=named, host_path=path, container_path=target, read_only=not writable or None
+        )
+
+    network = docker.ContainerNetworksAdvancedArgs(name=resolved(description.network), ipv4_address=description.address)
+    return docker.Container(
+        name,
+        name=description.name,
+        hostname=description.hostname,
+        image=resolved(description.image),
+        entrypoints=list(description.command[:1]),
+        command=list(description.command[1:]),
+        envs=[f"{key}={value}" for key, value in description.environment.items()] or None,
+        labels=label_args(description.labels),
+        user=description.user,
+        init=True,
+        read_only=not description.writable_image,
+        tmpfs=description.tmpfs,
+        capabilities=docker.ContainerCapabilitiesArgs(drops=["ALL"], adds=list(description.capabilities) or None),
+        security_opts=[NO_NEW_PRIVILEGES],
+        volumes=[volume(mount.source, mount.target, mount.writable) for mount in description.mounts],
+        network_mode=NO_NETWORK if description.network == NO_NETWORK else None,
+        networks_advanced=None if description.network in (NO_NETWORK, DEFAULT_NETWORK) else [network],
+        ports=[
+            docker.ContainerPortArgs(internal=port.inside, external=port.outside or None, ip=port.address, protocol="tcp")
+            for port in description.ports
+        ],
+        hosts=[docker.ContainerHostArgs(host=host, ip=ip) for host, ip in description.extra_hosts.items()] or None,
+        memory=description.memory_mib,
+        memory_swap=description.memory_mib,
+        cpu_shares=description.cpu_shares,
+        ulimits=[docker.ContainerUlimitArgs(name=key, soft=limit, hard=limit) for key, limit in description.ulimits.items()]
+        or None,
+        sysctls=dict(description.sysctls) or None,
+        restart=description.restart,
+        stop_timeout=description.stop_seconds,
+        destroy_grace_seconds=description.stop_seconds,
+        log_driver="json-file",
+        log_opts=LOG_OPTIONS,
+        healthcheck=_health_check(description.health) if description.health else None,
+        must_run=True,
+        wait=False,
+        opts=opts,
+    )
+
+
+def _health_check(health: HealthCheck) -> docker.ContainerHealthcheckArgs:
+    return docker.ContainerHealthcheckArgs(
+        tests=list(health.command),
+        interval=f"{health.interval_seconds}s",
+        timeout=f"{health.timeout_seconds}s",
+        retries=health.retries,
+        start_period=f"{health.start_seconds}s",
+    )
