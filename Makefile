@@ -16,7 +16,7 @@ EXAMPLES := for step in node api browser; do bash toolchain/steps/$$step.sh || e
 # Two stacks at a time; the tests of a class or file stay in order, because they share a stack.
 LIVE := pytest -q -n 2 --dist loadscope --no-loadscope-reorder --durations 10
 # The test that restarts the Docker engine would disturb all others: it runs by itself.
-RESTART := tests/live/test_engine_restart.py
+RESTART := tests/live/hosts/test_engine_restart.py
 SLOW := $(LIVE) --ignore $(RESTART) tests/live tests/drills
 
 .PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify check test test-live test-full \

@@ -11,18 +11,18 @@ from typing import Any
 
 from bench.client_latency import observed
 from bench.comparison import Comparison
-from topologies.backup.digest_check import verify_digest
-from topologies.backup.job_context import HOME, LOCAL
-from topologies.backup.manifest import Manifest
-from topologies.backup.restore_by_files import restore_by_files
-from topologies.backup.run_job import IMAGE, StackBackups, home_volume, repository_volume, run_job
+from topologies.backup.job.job_context import HOME, LOCAL
+from topologies.backup.job.run_job import IMAGE, StackBackups, home_volume, repository_volume, run_job
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.restore.by_files import restore_by_files
+from topologies.backup.restore.digest_check import verify_digest
 from topologies.errors import CheckFailed
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.temporary_stack import TemporaryStack, temporary_stack

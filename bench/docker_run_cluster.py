@@ -14,13 +14,13 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from topologies.plan.acl_rules import DATA_NODES
 from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, DATA, shared_files, stack_files, start_command
 from topologies.plan.nodes import Plan
 from topologies.plan.outputs import inventory
+from topologies.security.acl_rules import DATA_NODES
+from topologies.security.node_certificates import renewed
 from topologies.stack.inventory import Access, Credentials, Inventory
-from topologies.stack.node_certificates import renewed
 
 PASSWORD_OF = "bench-{}"  # noqa: S105 - of throw-away nodes on loopback
 CREATE_SECONDS = 60

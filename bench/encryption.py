@@ -8,9 +8,9 @@ from bench.backups import backups_of
 from bench.comparison import Comparison
 from bench.provisioning import forming_seconds
 from bench.resharding import SPEC, fill, move_slots
-from topologies.backup.manifest import Manifest
-from topologies.backup.run_job import run_job
-from topologies.benchmark import run as benchmark
+from topologies.backup.job.run_job import run_job
+from topologies.backup.repository.manifest import Manifest
+from topologies.benchmark import measure as benchmark
 from topologies.benchmark.result import LoadSettings
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text

@@ -10,11 +10,11 @@ from typing import Any
 from bench.client_latency import observed
 from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
-from topologies.data.copy.run import copy_into_stack
+from topologies.data.copy.copy_snapshots import copy_into_stack
 from topologies.data.scratch_content import snapshot_file
 from topologies.errors import Unreachable
 from topologies.migration.abandon import abandon
-from topologies.migration.run import copy_source
+from topologies.migration.copy_and_follow import copy_source
 from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_server import Login
 from topologies.migration.target import source_as_target

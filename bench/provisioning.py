@@ -17,7 +17,7 @@ from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack import pulumi
 from topologies.stack.inventory import Access
 from topologies.stack.ownership import local_backend

@@ -11,8 +11,8 @@ from bench.client_latency import observed
 from bench.comparison import Comparison
 from topologies.health import observation
 from topologies.health.slots import ClusterSlots, cluster_slots
+from topologies.reshard.move_slots import carry_out
 from topologies.reshard.proposal import propose
-from topologies.reshard.run import carry_out
 from topologies.reshard.throttle import Limits
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.stack.inventory import Access

@@ -46,7 +46,7 @@ def with_own_commands(function: Callable[P, R]) -> Callable[P, R]:
 
 
 class CredentialsProvider(ResourceProvider):
-    """Passwords by user; see `stack/password_generations.py`. New users get a password, the others keep theirs.
+    """Passwords by user; see `security/password_generations.py`. New users get a password, the others keep theirs.
 
     Inputs: `users`, and `rotation` with the generation and the phase of users whose password was rotated. By the name of the
     `stack`, and by `docker_hosts` (on several hosts: where each node runs) it refuses changes that would leave the data behind;
@@ -67,7 +67,7 @@ class CredentialsProvider(ResourceProvider):
         return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        from topologies.stack.password_generations import is_current  # noqa: PLC0415
+        from topologies.security.password_generations import is_current  # noqa: PLC0415
 
         return DiffResult(changes=not is_current(_news["users"], _news.get("rotation") or {}, _olds))
 
@@ -82,7 +82,7 @@ def _load_early() -> None:
 
 
 def _credentials(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]:
-    from topologies.stack.password_generations import credentials  # noqa: PLC0415
+    from topologies.security.password_generations import credentials  # noqa: PLC0415
 
     rotation = props.get("rotation") or {}
     return {"users": props["users"], "rotation": rotation, **credentials(props["users"], rotation, known)}
@@ -133,20 +133,20 @@ def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
 
 
 class CertificatesProvider(ResourceProvider):
-    """The stack's certificate authority and a certificate for each node; see `stack/node_certificates.py`."""
+    """The stack's certificate authority and a certificate for each node; see `security/node_certificates.py`."""
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        from topologies.stack.node_certificates import renewed  # noqa: PLC0415
+        from topologies.security.node_certificates import renewed  # noqa: PLC0415
 
         return CreateResult(id_="certificates", outs=renewed(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        from topologies.stack.node_certificates import has_changed  # noqa: PLC0415
+        from topologies.security.node_certificates import has_changed  # noqa: PLC0415
 
         return DiffResult(changes=has_changed(_news, _olds))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
-        from topologies.stack.node_certificates import renewed  # noqa: PLC0415
+        from topologies.security.node_certificates import renewed  # noqa: PLC0415
 
         return UpdateResult(outs=renewed(_news, _olds))
 
@@ -266,7 +266,7 @@ class ClosingProvider(ResourceProvider):
     """
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        from topologies.backup.restore_into_new_stack import close_new_nodes  # noqa: PLC0415
+        from topologies.backup.restore.into_new_stack import close_new_nodes  # noqa: PLC0415
         from topologies.spec.host_names import LOCAL_HOST  # noqa: PLC0415
 
         engines = props.get("engines") or {}
@@ -278,7 +278,7 @@ class ClosingProvider(ResourceProvider):
 
 
 class RestorationProvider(ResourceProvider):
-    """Restores a backup into a new stack, once. See `backup/restore_into_new_stack.py`.
+    """Restores a backup into a new stack, once. See `backup/restore/into_new_stack.py`.
 
     Inputs: `inventory`, `credentials` (secret) of the new stack, `source` (the spec's `restore_from`).
     """
@@ -322,7 +322,7 @@ def _monitored(props: dict[str, Any]) -> dict[str, Any]:
 
 @with_own_commands
 def _restored(props: dict[str, Any]) -> str:
-    from topologies.backup.restore_into_new_stack import restore_new_stack  # noqa: PLC0415
+    from topologies.backup.restore.into_new_stack import restore_new_stack  # noqa: PLC0415
     from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
     from topologies.stack.parent_process import end_with_parent  # noqa: PLC0415
 

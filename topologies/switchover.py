@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.health.observation import NodeState, Observation, look
 from topologies.health.shards import live_shard_of, live_shards
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.servers.replies import Replication, Reply, items, sentinel_entry
 from topologies.servers.replies import role as parse_role
@@ -28,8 +29,6 @@ INFO_MS, ORDINARY_INFO_MS = 1_000, 10_000
 CONFIRM_SECONDS = 15.0
 PREFERRED, ORDINARY = "1", "100"
 """replica-priority: sentinels promote the lowest number; 100 is the server's default. Never 0, which forbids promotion."""
-
-Report = Callable[[str], None]
 
 
 @dataclass(frozen=True)

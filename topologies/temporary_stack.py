@@ -23,6 +23,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
 from topologies.paths import IS_CHECKOUT, PROJECT_FOLDER
+from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import other_project, pulumi
 from topologies.stack.inventory import Access, parse_access
@@ -39,8 +40,6 @@ POLL_SECONDS = 0.1
 PROC = Path("/proc")
 NOT_COPIED = ("backup", "restore_from", "network", "data", "objectives", "change", "monitoring", "hosts")
 """Parts of a spec that a copy must not have: addresses, agents, kept volumes. It runs on one Docker engine."""
-
-Report = Callable[[str], None]
 
 
 @dataclass(frozen=True)

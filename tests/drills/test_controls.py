@@ -25,7 +25,7 @@ from topologies.drills.history import read_history
 from topologies.drills.judge.evaluate import judge_history
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import EXIT_CODES, Journal, result_of
-from topologies.drills.run import EARLIER_RUN
+from topologies.drills.run_drills import EARLIER_RUN
 from topologies.drills.runner import DrillRequest, criteria_of
 from topologies.errors import ExitCode
 from topologies.stack.inventory import Access, Topology

@@ -24,8 +24,8 @@ from docker.models.containers import Container
 
 from tests.conftest import TLS_MODE
 from tests.waiting import wait_until
-from topologies.backup.run_job import LABEL as BACKUP
-from topologies.backup.run_job import archive_volume, home_volume, repository_volume
+from topologies.backup.job.run_job import LABEL as BACKUP
+from topologies.backup.job.run_job import archive_volume, home_volume, repository_volume
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
 from topologies.health.observation import observe
 from topologies.health.problem_types import StackState

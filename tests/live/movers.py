@@ -7,8 +7,8 @@ from tests.waiting import wait_until
 from topologies.health import observation
 from topologies.health.slots import ClusterSlots, cluster_slots
 from topologies.reshard.lease import KEY
+from topologies.reshard.move_slots import carry_out
 from topologies.reshard.proposal import propose
-from topologies.reshard.run import carry_out
 from topologies.reshard.throttle import Limits
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client

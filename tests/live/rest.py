@@ -17,7 +17,7 @@ from docker.errors import APIError, NotFound
 
 from tests.live.harness import Stack, engine
 from tests.waiting import wait_until
-from topologies.backup.run_job import IMAGE
+from topologies.backup.job.run_job import IMAGE
 
 USER = "backups"
 FOLDER = "/tmp/data"  # noqa: S108 - the container's own

@@ -9,13 +9,13 @@ import pulumi
 import pytest
 from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks
 
-from topologies.plan.acl_rules import DATA_NODES
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
 from topologies.provision import topology as topology_module
 from topologies.provision.node_container import node_container
 from topologies.provision.topology import Topology, TopologyArgs
-from topologies.spec.fields_and_defaults import Spec
+from topologies.security.acl_rules import DATA_NODES
+from topologies.spec.fields.stack import Spec
 
 PASSWORDS = {user: f"{user}-secret" for user in DATA_NODES}
 CERTIFICATE = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"

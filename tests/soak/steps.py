@@ -20,7 +20,7 @@ from topologies.errors import InvalidInput
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import parse_spec
 from topologies.stack.inventory import Inventory
 

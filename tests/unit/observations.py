@@ -7,7 +7,7 @@ from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory as inventory_data
 from topologies.servers.replies import ClusterNode, ConnectedReplica, Persistence, Replication, SentinelEntry, ServerInfo, Slots
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 
 PERSISTENCE = Persistence(

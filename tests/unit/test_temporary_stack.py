@@ -13,7 +13,7 @@ import yaml
 
 from topologies import temporary_stack as module
 from topologies.hosts import owned_objects
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.ownership import local_backend

@@ -10,7 +10,7 @@ from topologies.plan.objectives_view import kinds
 from topologies.spec.default_objectives import OTHERS_SECONDS, REDUNDANCY_SECONDS, objectives_of, policy_of
 from topologies.spec.failover_time import SLACK, FaultKind
 from topologies.spec.failure_policy import REPLICATION_IN_FLIGHT
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 PAGE = PROJECT_FOLDER / "docs" / "guarantees.md"
 TEMPLATE = Path(__file__).with_name("guarantees.md.in")

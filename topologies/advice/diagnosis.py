@@ -11,7 +11,7 @@ from topologies.advice.key_groups import KeyGroup, group_keys
 from topologies.advice.samples import ShardKeys, StackSample
 from topologies.byte_sizes import MIB, format_bytes
 from topologies.plan.memory import client_buffers
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.server_parameters import parameter_defaults
 
 SLOT_STATS = "cluster-slot-stats-enabled"

@@ -82,7 +82,7 @@ class _Connection:
 
 
 class LoadAgent:
-    """The connections of one process. `settings` are those of `benchmark/run.py`."""
+    """The connections of one process. `settings` are those of `benchmark/measure.py`."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self._settings = settings

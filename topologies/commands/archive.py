@@ -11,7 +11,7 @@ import typer
 
 from topologies.backup.point_in_time.extract_moment import archived, extracted_moment
 from topologies.backup.point_in_time.restore_plan import NodeArchive, ranges, restorable
-from topologies.backup.restore_by_copy import copy_into_closed_stack
+from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling

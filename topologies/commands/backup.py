@@ -28,11 +28,11 @@ from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
 from rich.table import Table
 
-from topologies.backup.digest_check import not_compared, verify_digest
-from topologies.backup.manifest import Manifest
-from topologies.backup.rehearsal import opened_with_key, rehearse
-from topologies.backup.run_job import StackBackups, run_job
-from topologies.backup.schedule import rehearsal_due
+from topologies.backup.agent.schedule import rehearsal_due
+from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.restore.digest_check import not_compared, verify_digest
+from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
 from topologies.data.digest import Comparison, compare, of_data
@@ -40,7 +40,7 @@ from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.paths import PROJECT_FOLDER
 from topologies.plural import plural
 from topologies.servers.replies import format_slots
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 from topologies.stack import other_project, stack_config
 from topologies.stack.pulumi import load_access
 from topologies.stack.recorded_owner import owner_of

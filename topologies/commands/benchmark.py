@@ -9,8 +9,8 @@ from rich import box
 from rich.console import Console
 from rich.table import Column, Table
 
+from topologies.benchmark.measure import run as run_benchmark
 from topologies.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
-from topologies.benchmark.run import run as run_benchmark
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, InvalidInput
 from topologies.stack.pulumi import load_access

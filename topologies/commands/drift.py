@@ -5,7 +5,7 @@ from dataclasses import replace
 from rich import box
 from rich.table import Table
 
-from topologies.backup.agent_notes import agent_problem
+from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.container_drift import container_drift

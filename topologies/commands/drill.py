@@ -12,7 +12,7 @@ from rich.console import Console
 from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
-from topologies.drills import run as drills
+from topologies.drills import run_drills as drills
 from topologies.drills.definition import catalogue, find
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
@@ -24,7 +24,7 @@ from topologies.drills.lock import drill_lock
 from topologies.drills.repetition import Progress
 from topologies.drills.report import journal as journals
 from topologies.drills.report.journal import Journal, worst_workload_results
-from topologies.drills.run import DrillResult
+from topologies.drills.run_drills import DrillResult
 from topologies.drills.runner import DrillRequest
 from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads

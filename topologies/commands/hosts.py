@@ -25,7 +25,7 @@ from topologies.plural import plural
 from topologies.provision import host_changes
 from topologies.provision.bring_up import provide_client_image
 from topologies.spec.checks import check as check_spec
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack import stack_config
 from topologies.stack.lock import UPDATE, alone
 from topologies.stack.pulumi import load_access

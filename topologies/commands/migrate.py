@@ -32,18 +32,18 @@ from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, given_stack_name, make_console, new_app, print_json, stack_name
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, UsageError
 from topologies.migration.abandon import abandon
+from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
 from topologies.migration.fitting_spec import fitting_spec, unfit
-from topologies.migration.flows import Report, Say, Status, now_ms
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
-from topologies.migration.run import copy_source, foresee_stack_problems
 from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
+from topologies.migration.source_flows import Report, Say, Status, now_ms
 from topologies.migration.source_server import Login, LoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.paths import PROJECT_FOLDER
 from topologies.servers.connect import ForeignTls, foreign_encryption
-from topologies.spec.fields_and_defaults import Spec, TopologyName
+from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.stack import stack_config
 from topologies.stack.pulumi import load_access
 

@@ -16,9 +16,9 @@ from topologies.plan.certificates import certified_names
 from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import make_plan
 from topologies.plan.text_view import plan_data, plan_view
+from topologies.security.ca_folder import ca_folder, read_ca_folder
 from topologies.spec.load import decode, parse_spec, read_text
 from topologies.spec.stack_name import STACK_NAME
-from topologies.stack.ca_folder import ca_folder, read_ca_folder
 
 STDIN = "-"
 PREVIEW = "preview"

@@ -15,7 +15,7 @@ from topologies.commands.reshard import show_progress
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.problem_types import Problem
 from topologies.monitoring.operations import noted
-from topologies.repair.run import Assessment, RepairResult, assess, repair
+from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR, alone
 from topologies.stack.other_project import project_folder
 from topologies.stack.pulumi import load_access

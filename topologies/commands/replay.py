@@ -15,10 +15,10 @@ from typing import Annotated
 import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
-from topologies.backup.digest_check import not_compared
-from topologies.backup.restore_by_copy import copy_into_closed_stack
+from topologies.backup.restore.by_copy import copy_into_closed_stack
+from topologies.backup.restore.digest_check import not_compared
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.data.copy.run import CopyResult, Say
+from topologies.data.copy.copy_snapshots import CopyResult, Say
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.digest import compare
 from topologies.data.scratch_content import SnapshotFile, snapshot_file

@@ -23,8 +23,8 @@ from topologies.health.problem_types import shorten
 from topologies.monitoring.operations import noted
 from topologies.reshard.description import consequences, headline
 from topologies.reshard.key_mover import Progress
+from topologies.reshard.move_slots import MoveResult, abort, carry_out, resume
 from topologies.reshard.proposal import Proposal, propose
-from topologies.reshard.run import MoveResult, abort, carry_out, resume
 from topologies.reshard.slot_plan import Measure, total
 from topologies.reshard.throttle import Limits
 from topologies.stack.inventory import Access

@@ -16,22 +16,22 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from topologies.backup.catalogue import LATEST
-from topologies.backup.digest_check import not_compared
-from topologies.backup.manifest import Manifest, gaps
-from topologies.backup.new_stack import bring_up, is_new, require_shards, spec_of
-from topologies.backup.rebuild_lost_nodes import rebuild
-from topologies.backup.restore import abandon, restore
-from topologies.backup.restore_by_files import FileRestoreResult
-from topologies.backup.restore_compatibility import require_restorable
-from topologies.backup.run_job import StackBackups, run_job
+from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.repository.catalogue import LATEST
+from topologies.backup.repository.manifest import Manifest, gaps
+from topologies.backup.restore.by_files import FileRestoreResult
+from topologies.backup.restore.compatibility import require_restorable
+from topologies.backup.restore.digest_check import not_compared
+from topologies.backup.restore.into_running_stack import abandon, restore
+from topologies.backup.restore.rebuild_lost_nodes import rebuild
+from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.archive import restore as restore_moment
 from topologies.commands.backup import Report, backups_of
 from topologies.commands.replay import as_data as copy_as_data
 from topologies.commands.replay import show as show_copy
-from topologies.data.copy.run import CopyResult
+from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.stack.inventory import Access

@@ -9,10 +9,10 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.health.observation import observe
 from topologies.rotation.progress import is_unfinished
-from topologies.rotation.run import Begin, all_of, new_authority, new_certificates, new_passwords, read, rotate
+from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, read, rotate
 from topologies.rotation.schedule import What, what_is_due
 from topologies.spec.durations import seconds_of
-from topologies.spec.rotation_fields import RotationSettings
+from topologies.spec.fields.rotation import RotationSettings
 from topologies.stack.pulumi import load_access
 
 

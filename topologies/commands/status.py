@@ -17,8 +17,8 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from topologies.backup.agent_notes import look_at_backups
-from topologies.backup.health import BackupHealth
+from topologies.backup.agent.health import BackupHealth
+from topologies.backup.agent.notes import look_at_backups
 from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
@@ -29,11 +29,11 @@ from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
+from topologies.security.rotation_phases import config_key, parse
 from topologies.servers.node_connections import Fleet
 from topologies.stack import other_project
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pulumi import load_access
-from topologies.stack.rotation_phases import config_key, parse
 from topologies.stack.stack_config import settings
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}

@@ -17,7 +17,7 @@ from topologies.errors import ExitCode, Unreachable
 from topologies.health.observation import observe
 from topologies.stack.inventory import Access
 from topologies.stack.pulumi import load_access
-from topologies.verify.run import Check, Collector, check_stack
+from topologies.verify.run_checks import Check, Collector, check_stack
 
 MAX_FAILURES_SHOWN = 40
 

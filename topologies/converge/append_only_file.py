@@ -7,15 +7,13 @@ node with the value noted there (docs/decisions/parameters-and-drift.md).
 """
 
 import time
-from collections.abc import Callable
 
 from topologies.converge.data_files import await_idle, await_rewritten, save_snapshot
 from topologies.errors import CheckFailed
 from topologies.health.parameters import live_values
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Inventory
-
-Report = Callable[[str], None]
 
 APPEND_ONLY = "appendonly"
 

@@ -20,7 +20,7 @@ from topologies.health.cluster_problems import line_problem, view_differences
 from topologies.health.observation import NodeState, Observation
 from topologies.health.slots import ClusterSlots, cluster_slots
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, normalise, slot_total, uncovered
-from topologies.spec.tls_settings import SECONDS_PER_LINK
+from topologies.spec.fields.tls import SECONDS_PER_LINK
 from topologies.stack.inventory import Inventory, NodeEntry
 
 HURRIED_TIMEOUT_MS = 500

@@ -1,6 +1,6 @@
 """Undoes what was done by hand to the containers of nodes, as far as that needs no new container."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from docker.errors import APIError
@@ -13,10 +13,9 @@ from topologies.health.container_comparison import declared_container, live_cont
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.revival import Attachment, networks_of, revive
 from topologies.hosts.stack_engines import StackEngines
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, LoginRefused, Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-
-Report = Callable[[str], None]
 
 CONTINUE = "if grep -qs '^State:.T' /proc/[0-9]*/status; then kill -CONT -1; echo continued; fi"
 """Runs in the container of a node, and so reaches only its processes."""

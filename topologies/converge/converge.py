@@ -4,7 +4,7 @@ Every round decides anew, so an interrupted run is simply run again. Roles that 
 """
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from topologies.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
@@ -23,11 +23,10 @@ from topologies.health.drift import settings_drift
 from topologies.health.observation import Observation, look
 from topologies.health.problems import find_problems, shape_problems
 from topologies.health.verdict import verdict
+from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
-
-Report = Callable[[str], None]
 
 BASE_SECONDS = 60.0
 BUSY_SECONDS = 900.0

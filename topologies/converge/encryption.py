@@ -12,14 +12,13 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.parameters import live_values
 from topologies.hosts.node_containers import Containers
 from topologies.plan.config_files import CERTIFICATE_FILE, CONFIG, trusted_certificates
+from topologies.progress import Report
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import Fleet, Link, endpoint, plain_endpoint
 from topologies.servers.replies import Replication, Reply, role
 from topologies.servers.tls_handshake import fingerprint_at
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-
-Report = Callable[[str], None]
 
 LINK_PARAMETERS = ("tls-replication", "tls-cluster")
 """With which protocol a node opens connections to the others."""

@@ -1,14 +1,12 @@
 """Copies function libraries to primaries that lack them: new shards, and shards that lost their data."""
 
-from collections.abc import Callable
 from typing import Any
 
 from topologies.health.functions import LibraryDifference, library_differences
 from topologies.health.observation import Observation
+from topologies.progress import Report
 from topologies.servers.key_connection import KeyLink, worked
 from topologies.stack.inventory import Access
-
-Report = Callable[[str], None]
 
 
 def copy_functions(access: Access, observation: Observation, report: Report) -> list[str]:

@@ -1,13 +1,10 @@
 """Returns the role of primary to a node of a plain replication: there, applications know the primary by its address alone."""
 
-from collections.abc import Callable
-
 from topologies.health.observation import Observation, observe
 from topologies.health.problems import shape_problems
+from topologies.progress import Report
 from topologies.stack.inventory import Access, Inventory
 from topologies.switchover import switchover
-
-Report = Callable[[str], None]
 
 
 def sole_primary(observation: Observation) -> str | None:

@@ -1,15 +1,12 @@
 """Restores what nodes need to find each other and log in: users, the login of replicas, and announced addresses."""
 
-from collections.abc import Callable
-
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.parameters import connection_parameters, differing, live_values
+from topologies.progress import Report
 from topologies.servers import declared_users
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import items, pairs
 from topologies.stack.inventory import Access
-
-Report = Callable[[str], None]
 
 SENTINEL_PASSWORD = "sentinel-pass"  # noqa: S105 - the name of a setting
 

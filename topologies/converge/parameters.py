@@ -4,7 +4,7 @@ All or nothing: when a server refuses a value, what had been set before is set b
 (`append_only_file.py`). Nothing is written into the servers' own files, because the next start reads the declared file anyway.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -13,12 +13,12 @@ from topologies.converge.restart import restart_in_place
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observation import Observation
 from topologies.health.parameters import differing, expected_parameters, live_values, shown
+from topologies.progress import Report
 from topologies.servers.capacity import TOLERANCE
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry, database_limit
 
 T = TypeVar("T")
-Report = Callable[[str], None]
 
 IMMUTABLE = "immutable"
 """Word in a server's refusal of a parameter that it reads only when it starts."""

@@ -5,7 +5,7 @@ replacements goes through one gate after the other. A gate that stays shut fails
 as they are (docs/decisions/rolling-replacement.md).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from topologies.converge.actions import Addresses
 from topologies.converge.converge import reach_shape, refuse_strangers
@@ -19,10 +19,9 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import Observation, look
 from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
-
-Report = Callable[[str], None]
 
 
 def await_turn(

@@ -4,7 +4,7 @@ Which nodes still have an old value is asked of the servers each time, so an int
 """
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from topologies.converge.data_files import save_changes
 from topologies.converge.hand_back import hand_back
@@ -15,11 +15,10 @@ from topologies.health.observation import Observation
 from topologies.health.shards import live_shard_of
 from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
 from topologies.switchover import switchover
-
-Report = Callable[[str], None]
 
 
 def restart_in_place(access: Access, fleet: Fleet, waiting: Mapping[str, tuple[str, ...]], report: Report) -> list[str]:

@@ -4,8 +4,6 @@ The cluster moves replicas to primaries that have lost theirs (`cluster-allow-re
 shard then has too few, and two copies of a shard may share a Docker host.
 """
 
-from collections.abc import Callable
-
 from topologies.converge.converge import reach_shape
 from topologies.converge.wait_until_settled import await_agreement
 from topologies.errors import CheckFailed
@@ -13,11 +11,10 @@ from topologies.health.observation import Observation, look
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
 from topologies.switchover import switchover
-
-Report = Callable[[str], None]
 
 MOST_ROUNDS = 5
 """Replicas return, then own replicas take over from primaries of other shards, which return, too."""

@@ -27,17 +27,16 @@ from topologies.converge.logins import restore_logins_and_addresses
 from topologies.converge.parameters import apply_parameters
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import PLACEHOLDER, Observation, look
+from topologies.progress import Report
 from topologies.reshard.description import consequences, headline, move_lines
 from topologies.reshard.key_mover import Progress
+from topologies.reshard.move_slots import abort, carry_out
 from topologies.reshard.proposal import Proposal, Unfinished, propose
-from topologies.reshard.run import abort, carry_out
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
 from topologies.servers.timeouts import LEAVING_TIMEOUTS
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.switchover import switchover
-
-Report = Callable[[str], None]
 
 ROUNDS = 5
 """Each round of handing over and moving slots leaves less to do, unless nodes fail in between."""

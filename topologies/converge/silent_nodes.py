@@ -12,9 +12,8 @@ from collections.abc import Callable, Collection
 from topologies.errors import ToolkitError
 from topologies.health.observation import Observation
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.stack.inventory import Inventory
-
-Report = Callable[[str], None]
 
 STARTING_SECONDS = 1.0
 """A node that is silent for less than this has probably just been started."""

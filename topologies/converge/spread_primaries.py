@@ -5,7 +5,6 @@ majority with it, which failovers need.
 """
 
 from collections import Counter, deque
-from collections.abc import Callable
 
 from topologies.converge.wait_until_settled import await_agreement
 from topologies.errors import CheckFailed
@@ -14,11 +13,10 @@ from topologies.health.observation import Observation, observe
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shards
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
 from topologies.switchover import switchover
-
-Report = Callable[[str], None]
 
 
 def spread_primaries(access: Access, report: Report = print) -> int:

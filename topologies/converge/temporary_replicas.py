@@ -5,7 +5,7 @@ of an existing container, but with the new image: an image that does not start i
 removes them like nodes that leave the stack, also those of an interrupted `up`.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from topologies.converge.actions import Addresses
@@ -18,10 +18,9 @@ from topologies.health.observation import Observation
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.volume_files import is_primary
 from topologies.plan.nodes import TEMPORARY_REPLICA
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-
-Report = Callable[[str], None]
 
 LAST_CHOICE = 110
 """Their `replica-priority`: a sentinel promotes one of the others (100) as long as there is one."""

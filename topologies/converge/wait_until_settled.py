@@ -8,9 +8,8 @@ from topologies.converge.silent_nodes import SilentNodes
 from topologies.health.observation import Observation, look
 from topologies.health.problems import shape_problems
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
-
-Report = Callable[[str], None]
 
 PATIENCE_SECONDS = 120.0
 """Time for a restarted node to answer, and for all to agree again."""

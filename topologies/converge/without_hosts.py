@@ -1,7 +1,7 @@
 """Changes what can be changed while Docker hosts of a stack do not answer. The rest waits until an `up` with all of them."""
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 
 from topologies.converge.converge import ConvergeResult, reach_shape
 from topologies.converge.logins import restore_logins_and_addresses
@@ -9,10 +9,9 @@ from topologies.converge.parameters import apply_parameters, databases_problem, 
 from topologies.errors import CheckFailed
 from topologies.health.observation import look
 from topologies.health.problems import find_problems
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
-
-Report = Callable[[str], None]
 
 
 def converge_without(access: Access, absent: Collection[str], report: Report = print) -> ConvergeResult:

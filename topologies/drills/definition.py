@@ -11,8 +11,8 @@ from topologies.drills.judge.objectives import backup_objectives
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.plural import plural
-from topologies.spec.backup_fields_and_defaults import REST, BackupSettings
 from topologies.spec.failover_time import FaultKind
+from topologies.spec.fields.backup import REST, BackupSettings
 from topologies.spec.objectives import Objectives
 from topologies.spec.ports_and_subnets import port_shift
 from topologies.stack.inventory import Inventory, Topology

@@ -10,7 +10,7 @@ from topologies.byte_sizes import MIB
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory, NodeEntry
 
 SET_BACK = ("memory", "restart policy", "networks")

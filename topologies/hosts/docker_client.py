@@ -19,7 +19,7 @@ from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
 from topologies.spec.host_names import LOCAL_HOST
 
 if TYPE_CHECKING:  # the models take long to load, and this module is on the way of every first `pulumi up`
-    from topologies.spec.fields_and_defaults import HostSpec
+    from topologies.spec.fields.stack import HostSpec
 
 DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
 LOCAL_SCHEMES = ("unix://", "npipe://")

@@ -17,7 +17,7 @@ from topologies.hosts import network_probe, owned_objects
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
-from topologies.spec.fields_and_defaults import HostSpec
+from topologies.spec.fields.stack import HostSpec
 
 PURPOSE = "host-check"
 OLDEST_ENGINE = (20, 10)

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from topologies.hosts.docker_client import docker_client
-from topologies.spec.fields_and_defaults import HostSpec
+from topologies.spec.fields.stack import HostSpec
 from topologies.spec.host_names import LOCAL_HOST
 
 

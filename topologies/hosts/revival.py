@@ -1,14 +1,13 @@
 """Brings a container back into service that was stopped, paused or taken out of its network. Its memory is never given up."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from docker.errors import APIError, NotFound
 
 from topologies.plan.nodes import LABEL_PREFIX
-
-Report = Callable[[str], None]
+from topologies.progress import Report
 
 OWNER_LABEL = f"{LABEL_PREFIX}.owner"
 

@@ -9,7 +9,7 @@ from docker.errors import APIError
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
-from topologies.spec.fields_and_defaults import HostSpec
+from topologies.spec.fields.stack import HostSpec
 
 PORT = 2377
 ADDRESS_POOL = ["10.214.0.0/16"]

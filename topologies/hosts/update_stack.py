@@ -2,7 +2,7 @@
 
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import clients_or_errors
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack import other_project, pulumi
 from topologies.stack.absent_hosts import leave_out
 from topologies.stack.inventory import Inventory

@@ -10,7 +10,7 @@ from operator import add
 
 from topologies.data.digest import MODULUS, NEVER, Comparison, Digest, Part, add_parts, boundaries_from, compare
 from topologies.data.server_digest import DigestReader
-from topologies.migration.flow import Flow
+from topologies.migration.server_flow import Flow
 from topologies.migration.stream_commands import Key
 
 BREATH_SECONDS = 0.5

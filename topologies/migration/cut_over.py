@@ -17,14 +17,14 @@ from topologies.converge.closed_nodes import (
 from topologies.errors import CheckFailed, HoldsData, ToolkitError
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
-from topologies.migration.flows import Flows, Report, Say, Status, now_ms, remove_notes
+from topologies.migration.copy_and_follow import require_limits, resumed
 from topologies.migration.obstacles import require_no_obstacle, require_same_time
 from topologies.migration.record import Record, prepared_record, read_record, refuse_during_return, write_record
 from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, forget_everything, remove_relays, start_relays, stop_relays
 from topologies.migration.release import open_source, present_source, writable_source
 from topologies.migration.return_risk import find_return_risk, require_same_data
-from topologies.migration.run import require_limits, resumed
 from topologies.migration.source import Source, no_return_to
+from topologies.migration.source_flows import Flows, Report, Say, Status, now_ms, remove_notes
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
 from topologies.servers.closed_for_restore import CHECK, is_for_migration

@@ -6,12 +6,12 @@ from typing import Any
 
 import yaml
 
-from topologies.backup.restore_compatibility import version_of
+from topologies.backup.restore.compatibility import version_of
 from topologies.byte_sizes import MIB, write_bytes
 from topologies.migration.obstacles import VECTOR_SETS, has_feature
 from topologies.migration.source import no_return_to
 from topologies.migration.source_facts import SourceFacts
-from topologies.spec.fields_and_defaults import DEFAULT_VERSIONS, ReplicationSpec, Spec
+from topologies.spec.fields.stack import DEFAULT_VERSIONS, ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
 from topologies.spec.server_parameters import OWNED, catalogue, parameter_defaults
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS

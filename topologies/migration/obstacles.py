@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, suppress
 
-from topologies.backup.restore_compatibility import version_of
+from topologies.backup.restore.compatibility import version_of
 from topologies.data.copy.snapshot_requirements import library_conflict, read_libraries
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
@@ -18,7 +18,7 @@ from topologies.plan.nodes import image_of
 from topologies.servers.capacity import Capacity
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, items
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Engine, database_limit
 
 CORE_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash", b"stream", b"none"})

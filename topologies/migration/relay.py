@@ -20,7 +20,7 @@ from typing import Any
 from docker.errors import DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
 
-from topologies.backup.restore_compatibility import reading_problem, version_of
+from topologies.backup.restore.compatibility import reading_problem, version_of
 from topologies.data.scratch_content import USER_ID
 from topologies.data.scratch_server import ScratchConnection, ScratchServer
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
@@ -29,11 +29,11 @@ from topologies.hosts.docker_client import docker_client
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_server import Login, SourceServer
 from topologies.plan.nodes import image_of
+from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.replies import info_fields
 from topologies.spec.checks.engine import OWN_VERSIONS
-from topologies.spec.fields_and_defaults import EngineSpec, Spec
+from topologies.spec.fields.stack import EngineSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.certificate_authority import issue, new_authority
 from topologies.stack.inventory import Engine
 
 TO_STACK, FROM_STACK, MIRROR = "migration", "return of a migration", "mirror of a migration"

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 from topologies.errors import CheckFailed, ToolkitError, UsageError
 from topologies.hosts.docker_client import is_without_engine
-from topologies.migration.flows import remove_notes
 from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
 from topologies.migration.source import Source, find_again
+from topologies.migration.source_flows import remove_notes
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source

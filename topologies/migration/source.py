@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
-from topologies.backup.restore_compatibility import version_of
+from topologies.backup.restore.compatibility import version_of
 from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, UsageError
 from topologies.migration.source_server import Login, LoginRefused, SourceConnection, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION

@@ -18,7 +18,7 @@ from topologies.data.copy.snapshot_requirements import server_fields
 from topologies.data.scratch_server import ScratchConnection
 from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
-from topologies.migration.flow import Flow
+from topologies.migration.server_flow import Flow
 from topologies.migration.source_facts import count_calls, count_expiring_hashes
 from topologies.migration.source_server import Login, SourceServer, binary_connection
 from topologies.migration.stream_commands import Key

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from topologies.migration.flow import Flow
+from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import NOTE, ShardWriter
 from topologies.servers.replies import databases_with_keys, info_fields
 

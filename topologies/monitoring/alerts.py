@@ -2,7 +2,7 @@
 
 `redis_node_*` are the roles that `agent.py` asks for every second, `redis_backup_*` come from the stack's backup agent, those of
 AGENT_METRICS from `agent.py`, and all others from redis_exporter. To add an alert, write it here, trigger it in
-tests/live/test_alerts.py and explain it in docs/guide/monitoring.md.
+tests/live/monitoring/test_alerts.py and explain it in docs/guide/monitoring.md.
 """
 
 import math
@@ -13,7 +13,7 @@ from typing import Any, Literal
 
 from topologies.byte_sizes import MIB
 from topologies.spec.default_objectives import objectives_of, policy_of
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 
 GUIDE = "docs/guide/monitoring.md"

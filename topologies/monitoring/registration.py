@@ -7,7 +7,7 @@ from typing import Any
 from topologies.monitoring.alerts import rules
 from topologies.monitoring.image import ELSEWHERE
 from topologies.monitoring.targets import USER, backup_targets, scrape_targets
-from topologies.spec.monitoring_fields import MonitoringSettings
+from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.inventory import Inventory
 
 

@@ -14,11 +14,11 @@ from urllib.parse import urlsplit
 from redis.exceptions import RedisError
 
 from topologies.errors import ToolkitError
+from topologies.security.certificate_renewal import alarm_time
 from topologies.servers.connect import new_connection
 from topologies.servers.replies import Replication, role
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
-from topologies.spec.certificate_renewal import alarm_time
 
 ANSWER_SECONDS = 0.6
 """For all servers together; Prometheus asks every second."""

@@ -3,13 +3,13 @@
 from typing import Any
 
 from topologies.servers.node_connections import endpoint, helper_endpoint, inside_endpoint
-from topologies.spec.backup_fields_and_defaults import BackupSettings
-from topologies.spec.fields_and_defaults import LOOPBACK
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.fields.stack import LOOPBACK
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET
 from topologies.stack.inventory import Inventory, NodeEntry
 
 USER = "monitor"
-"""It may ask for states and statistics, not for keys or parameters; see `plan/acl_rules.py`."""
+"""It may ask for states and statistics, not for keys or parameters; see `security/acl_rules.py`."""
 
 
 def exporter_address(inventory: Inventory, node: NodeEntry) -> str:

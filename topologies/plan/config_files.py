@@ -4,15 +4,15 @@ from collections.abc import Mapping
 from typing import Any
 
 from topologies.paths import NODE_SCRIPTS
-from topologies.plan.acl_rules import data_node_rules, sentinel_rules
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates
 from topologies.plan.memory import SENTINEL_CLIENT_BUFFERS, client_limits
 from topologies.plan.nodes import Kind, Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
+from topologies.security.acl_rules import data_node_rules, sentinel_rules
+from topologies.security.password_generations import password_hash
 from topologies.spec.default_objectives import failover_bound_seconds
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import BUS_PORT
-from topologies.stack.password_generations import password_hash
 
 CONFIG = "/config"
 DATA = "/data"

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass
 
 from topologies.spec.default_objectives import failover_bound_seconds, policy_of
 from topologies.spec.failure_policy import EVERYSEC, FailurePolicy
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 IN_FLIGHT = "what the primary had not yet sent to the replica that takes over (milliseconds)"
 

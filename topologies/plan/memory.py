@@ -1,7 +1,7 @@
 """How much memory the container of a node may use, and how much of it clients may fill. All sizes in bytes."""
 
 from topologies.byte_sizes import MIB, format_bytes, write_bytes
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, warn
 
 OVERHEAD = 64 * MIB

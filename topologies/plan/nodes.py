@@ -11,7 +11,7 @@ from typing import Literal
 from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
-from topologies.spec.fields_and_defaults import LimitsSpec, Spec
+from topologies.spec.fields.stack import LimitsSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_OCTET, BUS_PORT, DATA_PORT, FILES_OCTET, SENTINEL_PORT, port_shift
 

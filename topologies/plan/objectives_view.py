@@ -11,7 +11,7 @@ from topologies.spec.checks.objectives import without_effect
 from topologies.spec.default_objectives import objectives_of, policy_of
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.failure_policy import FailurePolicy
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.objectives import Objectives
 
 MEASURED = "measured only"

@@ -4,12 +4,12 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, get_args
 
-from topologies.plan.acl_rules import data_node_rules, sentinel_rules
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
+from topologies.security.acl_rules import data_node_rules, sentinel_rules
 from topologies.spec.default_objectives import policy_of
 from topologies.spec.failover_time import FaultKind
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import SCHEMA_VERSION, Inventory
 

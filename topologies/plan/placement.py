@@ -7,7 +7,7 @@ and hosts drained.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 Place = tuple[int, int]
 """Shard and member, counted from 1. Sentinels have shard 0."""

@@ -3,8 +3,8 @@
 from topologies.byte_sizes import MIB
 from topologies.plan.memory import PUBSUB_BUFFER, client_buffers, client_limits
 from topologies.plan.nodes import Kind
-from topologies.spec.backup_fields_and_defaults import AOF_TIMESTAMPS
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.backup import AOF_TIMESTAMPS
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
 from topologies.spec.server_parameters import parameter_text
 

@@ -1,6 +1,6 @@
 """A spec in half a sentence."""
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 
 def shape(spec: Spec) -> str:

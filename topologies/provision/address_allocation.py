@@ -10,7 +10,7 @@ from topologies.plan.addresses import Addressing, addressing, addressing_of, cho
 from topologies.plan.nodes import Plan, make_plan
 from topologies.plan.placement import Place
 from topologies.provision.conflicts import address_problems
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import (
     AGENT_OCTET,
     FIRST_PORT,

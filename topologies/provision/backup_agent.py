@@ -7,17 +7,17 @@ from typing import Any
 import pulumi
 import pulumi_docker as docker
 
-from topologies.backup.job_context import HOME, LOCAL
+from topologies.backup.job.job_context import HOME, LOCAL
+from topologies.backup.job.resource_limits import MEMORY_MIB
+from topologies.backup.job.run_job import LABEL, archive_volume, home_volume, repository_mount
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NODES
-from topologies.backup.resource_limits import MEMORY_MIB
-from topologies.backup.run_job import LABEL, archive_volume, home_volume, repository_mount
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.provision.backup_agent_files import COMMAND, HEALTH, address, container_name
 from topologies.provision.config_volume import config_files
 from topologies.provision.docker_hosts import HostResources, label_args, own_engine, volume_labels
 from topologies.provision.node_container import LOG_OPTIONS
-from topologies.spec.fields_and_defaults import LOOPBACK
+from topologies.spec.fields.stack import LOOPBACK
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
 

@@ -4,8 +4,8 @@ import base64
 import json
 from collections.abc import Mapping
 
+from topologies.backup.job.run_job import StackBackups, agent_container
 from topologies.backup.point_in_time.file_server import PASSWORD
-from topologies.backup.run_job import StackBackups, agent_container
 from topologies.hosts.container_code import bootstrap, pack
 from topologies.plan import outputs
 from topologies.plan.config_files import CONFIG
@@ -14,7 +14,7 @@ from topologies.spec.ports_and_subnets import AGENT_OCTET
 from topologies.stack.inventory import Access, Credentials, Inventory
 
 FOLDER = "backup"
-AGENT = "topologies.backup.agent"
+AGENT = "topologies.backup.agent.main"
 COMMAND = bootstrap(AGENT, f"pathlib.Path('{CONFIG}/{FOLDER}/code.b64').read_text()")
 FILE_SERVER = "topologies.backup.point_in_time.file_server"
 SERVE_FILES = bootstrap(FILE_SERVER, f"pathlib.Path('{CONFIG}/{FOLDER}/files.b64').read_text()")

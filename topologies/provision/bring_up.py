@@ -22,7 +22,7 @@ from topologies.provision.recovery import (
     require_same_machines,
 )
 from topologies.provision.removals import may_go_on
-from topologies.spec.fields_and_defaults import HostSpec, Spec
+from topologies.spec.fields.stack import HostSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack import deployed_settings, pulumi, stack_config

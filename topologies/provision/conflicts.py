@@ -13,7 +13,7 @@ from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, TEMPORARY_REPLICA,
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.backup_agent_files import container_name, file_server_name
 from topologies.provision.existing_nodes import own_containers
-from topologies.spec.fields_and_defaults import LOOPBACK
+from topologies.spec.fields.stack import LOOPBACK
 from topologies.stack.inventory import database_limit
 
 OWN_IMAGES = "redis-topologies/node:"

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 import pulumi
 import pulumi_docker as docker
 
+from topologies.backup.job.run_job import LABEL
 from topologies.backup.point_in_time.file_server import NODES, PORT
-from topologies.backup.run_job import LABEL
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
 from topologies.provision.backup_agent import OF_HELPERS

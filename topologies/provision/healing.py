@@ -13,11 +13,11 @@ from docker.errors import APIError, NotFound
 from topologies.converge.hand_back import hand_back
 from topologies.errors import CheckFailed
 from topologies.hosts.revival import revive
+from topologies.progress import Report
 from topologies.provision.deployed_objects import DeployedObject
 from topologies.provision.recovery import StackState, refresh
 from topologies.stack.inventory import Access
 
-Report = Callable[[str], None]
 Engines = Sequence[docker.DockerClient]
 
 

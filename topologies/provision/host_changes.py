@@ -2,10 +2,10 @@
 
 import json
 import tempfile
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from topologies.backup.run_job import agent_container
+from topologies.backup.job.run_job import agent_container
 from topologies.converge.leaving_nodes import takes_no_part
 from topologies.converge.replication import holds_data
 from topologies.converge.restart_order import accepts_loss
@@ -15,16 +15,15 @@ from topologies.health.observation import Observation, observe
 from topologies.health.shards import live_shards
 from topologies.hosts.docker_client import clients_or_errors, docker_client
 from topologies.hosts.swarm import remove_host
+from topologies.progress import Report
 from topologies.provision.bring_up import bring_up
 from topologies.provision.old_copies import require_no_old_copies
 from topologies.spec.checks import check
-from topologies.spec.fields_and_defaults import HostSpec, Spec
+from topologies.spec.fields.stack import HostSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import absent_hosts, pulumi, stack_config
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE, alone, require_no_rival, require_none
-
-Report = Callable[[str], None]
 
 
 def drain(stack: str, host: str) -> int:

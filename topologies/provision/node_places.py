@@ -7,7 +7,7 @@ from topologies.errors import CheckFailed
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume, stack_of
 from topologies.plan.nodes import LABEL_PREFIX, PLACES_LABEL, TEMPORARY_REPLICA, node_name, read_places
 from topologies.plan.placement import Place, place_nodes
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 
 @dataclass(frozen=True)

@@ -2,7 +2,7 @@
 
 from topologies.hosts.engine_state import EngineState, stack_of
 from topologies.plan.nodes import image_of
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 REPOSITORIES = {"redis": "redis", "valkey": "valkey/valkey"}
 

@@ -40,11 +40,11 @@ from topologies.provision.official_images import with_available_image
 from topologies.provision.owner import lasting_owner
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
 from topologies.provision.topology import Topology, TopologyArgs
+from topologies.security import rotation_phases
 from topologies.spec.checks import check
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_OCTET
-from topologies.stack import rotation_phases
 from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE, require_no_rival
@@ -145,7 +145,7 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     addressing = allocate(spec, stack, *states, own=own, places=placed.places)
     plan = make_plan(spec, stack, addressing, instance.owner, inherited_labels(), instance.resource_prefix, placed.places)
     if spec.tls.is_on:
-        from topologies.stack.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
+        from topologies.security.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
 
         if folder := ca_folder(spec):
             read_ca_folder(folder, certified_names(plan))

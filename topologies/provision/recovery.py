@@ -23,7 +23,7 @@ from topologies.hosts.volume_files import VOLUME_READER
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.parameter_trial import PARAMETER_TRIAL
-from topologies.spec.fields_and_defaults import HostSpec
+from topologies.spec.fields.stack import HostSpec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import other_project, pulumi
 from topologies.stack.absent_hosts import (

@@ -4,10 +4,10 @@ import sys
 from collections.abc import Sequence
 
 from topologies.errors import Unreachable
-from topologies.plan.acl_rules import user_names
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import make_plan
-from topologies.spec.fields_and_defaults import Spec
+from topologies.security.acl_rules import user_names
+from topologies.spec.fields.stack import Spec
 from topologies.stack import pulumi
 from topologies.stack.inventory import Inventory
 

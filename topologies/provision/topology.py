@@ -18,7 +18,6 @@ import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
 from topologies.plan import outputs
-from topologies.plan.acl_rules import user_names
 from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import Plan, PlannedNode
@@ -35,11 +34,12 @@ from topologies.provision.config_volume import config_files, digest
 from topologies.provision.docker_hosts import HostResources, delayed, host_resources, stack_network
 from topologies.provision.node_container import container_revision, data_volume, node_container
 from topologies.provision.primary import published_primary
+from topologies.security.acl_rules import user_names
+from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.servers.tls_handshake import fingerprint
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
 from topologies.stack.other_project import COMPONENT_TYPE
-from topologies.stack.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.stack.stack_config import note_base
 
 KEPT_FRAMES = 8
@@ -421,7 +421,7 @@ def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.O
     plan = args.plan
     if not plan.spec.tls.is_on:
         return pulumi.Output.from_input(""), pulumi.Output.from_input({})
-    from topologies.stack.ca_folder import ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
+    from topologies.security.ca_folder import ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
 
     folder = ca_folder(plan.spec)
     optional = {

@@ -20,6 +20,7 @@ from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
+from topologies.progress import Report
 from topologies.reshard.journal import Journal
 from topologies.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
 from topologies.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command
@@ -33,8 +34,6 @@ from topologies.servers.replies import cluster_nodes, info_fields
 from topologies.servers.slot_keys import KeyBatch, LargeKey, Size, count_keys, list_keys
 from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, PROBE_TIMEOUTS, Timeouts
 from topologies.stack.inventory import Access
-
-Report = Callable[[str], None]
 
 MOVERS_PER_SOURCE = 3
 """One moves keys while the others list and mark the next slots, which takes long on a busy source."""

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from topologies.health.certificates import day
+from topologies.security.certificate_authority import load
+from topologies.security.certificate_renewal import renewal_time
+from topologies.security.rotation_phases import Rotations
 from topologies.servers.tls_handshake import PEM_END
-from topologies.spec.certificate_renewal import renewal_time
-from topologies.stack.certificate_authority import load
 from topologies.stack.inventory import Inventory
-from topologies.stack.rotation_phases import Rotations
 
 
 def is_unfinished(rotations: Rotations, inventory: Inventory) -> bool:

@@ -6,10 +6,10 @@ from typing import Literal
 
 from topologies.health.observation import Observation
 from topologies.rotation.progress import authority_warning
+from topologies.security.ca_folder import load_certificates
+from topologies.security.certificate_authority import issue_time
 from topologies.spec.durations import Duration, seconds_of
-from topologies.spec.rotation_fields import RotationSettings
-from topologies.stack.ca_folder import load_certificates
-from topologies.stack.certificate_authority import issue_time
+from topologies.spec.fields.rotation import RotationSettings
 from topologies.stack.inventory import Inventory, Login
 
 What = Literal["passwords", "certificates", "ca"]

@@ -8,9 +8,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import zip_longest
 
+from topologies.security.password_generations import password_hash
 from topologies.spec.acl_syntax import Categories, Rights, allowed_commands, read_rules
 from topologies.spec.user_names import DEFAULT_USER
-from topologies.stack.password_generations import password_hash
 
 
 @dataclass(frozen=True)

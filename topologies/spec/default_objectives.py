@@ -4,7 +4,7 @@ import math
 
 from topologies.spec.failover_time import FaultKind, Timing, failover_bound
 from topologies.spec.failure_policy import FailurePolicy
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.objectives import Budget, Limit, Objectives
 
 OTHERS_SECONDS = 0.3

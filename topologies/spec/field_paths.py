@@ -10,7 +10,7 @@ from annotated_types import Ge, Gt, Le
 from pydantic import BaseModel, SecretStr
 from pydantic.fields import FieldInfo
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 FREE_SECTIONS = ("parameters", "users")
 """Sections whose keys are not fields of the spec: names of server parameters, names of users."""

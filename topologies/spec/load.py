@@ -13,7 +13,7 @@ from topologies.errors import InvalidInput
 from topologies.spec.checks import check
 from topologies.spec.error_messages import explain, field_path
 from topologies.spec.field_paths import listed, near
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.problems import SpecFinding, SpecFindings
 from topologies.spec.spellings import SHORTHANDS, standard_spelling, with_minor_version

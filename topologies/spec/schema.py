@@ -11,7 +11,7 @@ from typing import Any
 from topologies.paths import PACKAGE, PROJECT_FOLDER
 from topologies.spec.arguments_text import arguments_text
 from topologies.spec.durations import DURATION_PATTERN, SHORT_PATTERN
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.spellings import SHORTHANDS, UNIT_SECONDS
 from topologies.spec.yaml_reader import EXTENSION
 

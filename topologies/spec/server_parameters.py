@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import cache
 
 from topologies.paths import PARAMETER_LISTS
-from topologies.spec.fields_and_defaults import ParameterValue
+from topologies.spec.fields.stack import ParameterValue
 
 _BY_FIELD = {
     "appendfsync": "persistence.aof.fsync",

@@ -1,4 +1,4 @@
-"""Users that every stack has; `plan/acl_rules.py` says what they may do."""
+"""Users that every stack has; `security/acl_rules.py` says what they may do."""
 
 APPLICATION_USER = "app"
 SERVICE_USERS = ("admin", "replication", "sentinel", "monitor", "backup")

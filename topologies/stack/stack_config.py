@@ -15,10 +15,10 @@ import yaml
 
 from topologies.errors import InvalidInput, UsageError
 from topologies.paths import PROJECT_FOLDER
-from topologies.spec.fields_and_defaults import Spec
+from topologies.security.rotation_phases import ROTATION_PREFIX
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
-from topologies.stack.rotation_phases import ROTATION_PREFIX
 
 PROJECT = "redis-topologies"
 TEMPLATES = Path("configs/stacks")

@@ -14,7 +14,7 @@ import pytest
 from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.servers.application_client import TopologyClient, application_client
-from topologies.spec.fields_and_defaults import HostSpec
+from topologies.spec.fields.stack import HostSpec
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pulumi import load_access, load_connection
 from topologies.verify.listening_ports import reads_this_machine

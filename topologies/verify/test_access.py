@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import redis
 
-from topologies.plan.acl_rules import SLOT_MIGRATION
+from topologies.security.acl_rules import SLOT_MIGRATION
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Refused, endpoint
 from topologies.servers.replies import items, pairs

@@ -1,6 +1,6 @@
 """Backups"""
 
-from topologies.backup.agent_notes import agent_problem
+from topologies.backup.agent.notes import agent_problem
 from topologies.stack.inventory import Inventory
 
 

@@ -3,7 +3,7 @@
 import docker
 
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.verify.subject import LABEL, Subject
 

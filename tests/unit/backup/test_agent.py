@@ -7,12 +7,13 @@ from typing import Any
 
 import pytest
 
-from topologies.backup import agent, maintenance
-from topologies.backup.agent_tasks import AgentState, Task
-from topologies.backup.job_context import AGENT_STATE, BackupHome, JobContext
-from topologies.backup.retries import FIRST_RETRY, LONGEST_RETRY, retry_delay
+from topologies.backup.agent import main as agent
+from topologies.backup.agent.retries import FIRST_RETRY, LONGEST_RETRY, retry_delay
+from topologies.backup.agent.tasks import AgentState, Task
+from topologies.backup.job.job_context import AGENT_STATE, BackupHome, JobContext
+from topologies.backup.repository import maintenance
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 NOON = datetime(2026, 6, 30, 12, tzinfo=UTC)
 DAILY, HOURLY = "0 3 * * *", "0 * * * *"

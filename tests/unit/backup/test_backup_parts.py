@@ -16,15 +16,15 @@ from typing import Any, cast
 import pytest
 from pydantic import ValidationError
 
-from topologies.backup import create
-from topologies.backup.catalogue import entries, find
-from topologies.backup.job_context import STATUS, BackupHome, JobContext
-from topologies.backup.manifest import Manifest, ShardRecord, gaps, make_id, missing_snapshots, skew_seconds
-from topologies.backup.resource_limits import RateLimit
-from topologies.backup.restic import NoRepository, Repository, RepositoryEntry, parse_entry
-from topologies.backup.shard_snapshots import known_replica
-from topologies.backup.snapshot_stream import CHUNK_BYTES, LINE_BYTES, SnapshotStream, StreamBroken
-from topologies.backup.source_nodes import NodeReport, choose_sources, slots_served
+from topologies.backup.job import create
+from topologies.backup.job.job_context import STATUS, BackupHome, JobContext
+from topologies.backup.job.resource_limits import RateLimit
+from topologies.backup.job.shard_snapshots import known_replica
+from topologies.backup.job.snapshot_stream import CHUNK_BYTES, LINE_BYTES, SnapshotStream, StreamBroken
+from topologies.backup.job.source_nodes import NodeReport, choose_sources, slots_served
+from topologies.backup.repository.catalogue import entries, find
+from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, make_id, missing_snapshots, skew_seconds
+from topologies.backup.repository.restic import NoRepository, Repository, RepositoryEntry, parse_entry
 from topologies.byte_sizes import MIB
 from topologies.errors import Busy, CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.plan import outputs
@@ -33,8 +33,8 @@ from topologies.plan.nodes import make_plan
 from topologies.reshard.lease import is_valid
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Persistence, Replication, ServerInfo
-from topologies.spec.backup_fields_and_defaults import BackupSettings
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory, NodeEntry
 
 REPOSITORY = Repository("/repository", Path("/nowhere/password"), Path("/nowhere/cache"))
@@ -225,11 +225,11 @@ def test_names_of_backups_sort_by_time() -> None:
 
 def test_names_sort_in_the_order_of_making_also_when_the_clock_goes_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     home, clock = BackupHome(tmp_path), iter((86400.0, 3600.0, 3600.0, 90000.0))
-    monkeypatch.setattr("topologies.backup.job_context.time.time", lambda: next(clock))
+    monkeypatch.setattr("topologies.backup.job.job_context.time.time", lambda: next(clock))
     made = [home.next_id() for _ in range(4)]
     assert made == ["19700102T000000.000Z", "19700102T000000.001Z", "19700102T000000.002Z", "19700102T010000.000Z"]
     home.write(STATUS, '{"last_success": {"id": "19700102T000000.999Z"}}')  # as an earlier release noted it
-    monkeypatch.setattr("topologies.backup.job_context.time.time", lambda: 0.0)
+    monkeypatch.setattr("topologies.backup.job.job_context.time.time", lambda: 0.0)
     assert home.next_id() == "19700102T000001.000Z"
 
 
@@ -438,7 +438,9 @@ def patient_restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "restic").write_text("#!/bin/sh\necho 'Load(<config/>) failed: connection refused' >&2; exec sleep 30\n")
     (tmp_path / "restic").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    monkeypatch.setattr("topologies.backup.restic.REACH_SECONDS", 2.0)  # in which it has said so, also on a busy machine
+    monkeypatch.setattr(
+        "topologies.backup.repository.restic.REACH_SECONDS", 2.0
+    )  # in which it has said so, also on a busy machine
 
 
 @pytest.mark.usefixtures("patient_restic")

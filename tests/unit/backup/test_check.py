@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from topologies.backup import maintenance
-from topologies.backup.catalogue import BackupEntry
-from topologies.backup.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import BackupHome, JobContext
 from topologies.backup.point_in_time.segments import ArchiveIndex
+from topologies.backup.repository import maintenance
+from topologies.backup.repository.catalogue import BackupEntry
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 
 
@@ -47,7 +47,7 @@ def ask(
     monkeypatch.setattr(session, "entries", list if backed_up else _no_repository)
     monkeypatch.setattr(session.repository, "run", lambda *_: "")
     monkeypatch.setattr(maintenance, "archive_repository", lambda _: archive)
-    monkeypatch.setattr("topologies.backup.maintenance.ArchiveRepository.load", lambda _: ArchiveIndex())
+    monkeypatch.setattr("topologies.backup.repository.maintenance.ArchiveRepository.load", lambda _: ArchiveIndex())
     monkeypatch.setattr(maintenance, "restorable", lambda _: seconds)
     found = {one["name"]: one for one in maintenance.check(session, read_data)}
     assert list(found) == ["repository", "archive", *(("integrity", "whole", "newest", "verified", "key") if backed_up else ())]

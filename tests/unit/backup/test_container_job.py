@@ -12,14 +12,15 @@ from typing import cast
 
 import pytest
 
-from topologies.backup import container_job, run_job, shard_snapshots
-from topologies.backup.catalogue import BackupEntry
-from topologies.backup.container_job import interrupted_snapshots
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.restic import Repository
-from topologies.backup.run_job import _converse
+from topologies.backup.job import main as container_job
+from topologies.backup.job import run_job, shard_snapshots
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.main import interrupted_snapshots
+from topologies.backup.job.run_job import _converse
+from topologies.backup.repository.catalogue import BackupEntry
+from topologies.backup.repository.restic import Repository
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 JOB = """
 import sys

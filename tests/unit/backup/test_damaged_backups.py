@@ -9,11 +9,12 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import manifest, record
-from topologies.backup import container_job, maintenance
-from topologies.backup.catalogue import MANIFEST_FILE, BackupEntry, shard_file
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.maintenance import entries_to_remove, prune, verify
-from topologies.backup.restic import Repository, RepositoryEntry
+from topologies.backup.job import main as container_job
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.repository import maintenance
+from topologies.backup.repository.catalogue import MANIFEST_FILE, BackupEntry, shard_file
+from topologies.backup.repository.maintenance import entries_to_remove, prune, verify
+from topologies.backup.repository.restic import Repository, RepositoryEntry
 from topologies.errors import CheckFailed, Unreachable
 
 DATA = b"REDIS data"

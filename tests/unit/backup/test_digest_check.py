@@ -8,15 +8,15 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, inventory, manifest, record
-from topologies.backup import digest_check
-from topologies.backup.digest_check import compare_with_stack, verify_digest
-from topologies.backup.manifest import Manifest, ShardRecord
-from topologies.backup.run_job import StackBackups
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository.manifest import Manifest, ShardRecord
+from topologies.backup.restore import digest_check
+from topologies.backup.restore.digest_check import compare_with_stack, verify_digest
 from topologies.data.digest import NEVER, Digest, Part
 from topologies.data.scratch_content import FilesOnVolume
 from topologies.data.stack_digest import StackDigest
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 from topologies.stack import lock
 
 BACKUPS = StackBackups("shop", BackupSettings())

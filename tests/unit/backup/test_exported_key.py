@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from topologies.backup.container_job import do_secret
-from topologies.backup.exported_key import export_key, import_key
-from topologies.backup.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.main import do_secret
+from topologies.backup.repository.exported_key import export_key, import_key
 from topologies.errors import InvalidInput, Unreachable
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 PHRASE = "correct horse battery"
 

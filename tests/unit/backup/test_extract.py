@@ -10,9 +10,10 @@ from typing import Any, cast
 import pytest
 from docker.errors import APIError, DockerException
 
-from topologies.backup import container_job, extract
-from topologies.backup.extract import PURPOSE, temporary_volume
-from topologies.backup.job_context import JobContext
+from topologies.backup.job import main as container_job
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.restore import extract
+from topologies.backup.restore.extract import PURPOSE, temporary_volume
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts import owned_objects
 from topologies.stack.runs import this_run

@@ -4,11 +4,11 @@ import json
 from datetime import UTC, datetime
 from pathlib import Path
 
-from topologies.backup.agent_tasks import AgentState, Task
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.metrics import current_metrics, metrics
-from topologies.backup.run_job import StackBackups
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.backup.agent.metrics import current_metrics, metrics
+from topologies.backup.agent.tasks import AgentState, Task
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.run_job import StackBackups
+from topologies.spec.fields.backup import BackupSettings
 
 NEXT = datetime(2026, 7, 1, 3, tzinfo=UTC)
 

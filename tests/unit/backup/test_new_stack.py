@@ -5,13 +5,13 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import inventory, manifest, record
-from topologies.backup import new_stack as module
-from topologies.backup.manifest import Manifest
-from topologies.backup.new_stack import bring_up, is_new, require_shards, spec_of
-from topologies.backup.run_job import StackBackups
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.restore import shard_count as module
+from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.errors import CheckFailed, InvalidInput, UsageError
-from topologies.spec.backup_fields_and_defaults import BackupSettings
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.fields.stack import Spec
 from topologies.stack import pulumi, stack_config
 
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "4mb"}}

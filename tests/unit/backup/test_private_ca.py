@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from topologies.backup.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.run_job import StackBackups
 from topologies.backup.point_in_time.archiver import archive_repository
-from topologies.backup.run_job import StackBackups
-from topologies.spec.backup_fields_and_defaults import BackupSettings
 from topologies.spec.checks import check
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.fields.stack import Spec
 
 PLACE = "rest:https://backups.example:8000/"
 CERTIFICATE = """\

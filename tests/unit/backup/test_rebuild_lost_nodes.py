@@ -3,7 +3,7 @@
 import pytest
 
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, inventory, manifest, record
-from topologies.backup.rebuild_lost_nodes import common, new_owners
+from topologies.backup.restore.rebuild_lost_nodes import common, new_owners
 from topologies.errors import CheckFailed
 
 SHOP = inventory("cluster", replicas=1)

@@ -10,17 +10,17 @@ from pathlib import Path
 
 import pytest
 
-from topologies.backup import repository_locks
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.repository_locks import ended, job_is_alive, remove_abandoned_locks
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.repository import stale_locks
+from topologies.backup.repository.stale_locks import ended, job_is_alive, remove_abandoned_locks
 from topologies.paths import PROJECT_FOLDER
 
 ME = "me"
 HOLDER = """
 import sys
 from pathlib import Path
-from topologies.backup.repository_locks import job_is_alive
-from topologies.backup.job_context import BackupHome
+from topologies.backup.repository.stale_locks import job_is_alive
+from topologies.backup.job.job_context import BackupHome
 with job_is_alive(BackupHome(Path(sys.argv[1])), sys.argv[2]):
     print("held", flush=True)
     sys.stdin.read()
@@ -121,7 +121,7 @@ def test_a_lock_from_an_earlier_life_of_this_container_is_taken_away(session: Jo
         found.add("a", ME)
         remove_abandoned_locks(session)
         assert found.names == []
-        assert [file.name for file in (home.folder / repository_locks.HOSTS).iterdir()] == [ME]
+        assert [file.name for file in (home.folder / stale_locks.HOSTS).iterdir()] == [ME]
 
 
 def test_a_lock_that_cannot_be_read_counts_as_somebody_elses(session: JobContext, home: BackupHome, found: Locks) -> None:

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from topologies.backup.resource_limits import CATCH_UP_SECONDS, LEAST_BYTES, PORTION_SECONDS, RateLimit
+from topologies.backup.job.resource_limits import CATCH_UP_SECONDS, LEAST_BYTES, PORTION_SECONDS, RateLimit
 from topologies.byte_sizes import MIB
 
 
@@ -73,7 +73,7 @@ def test_two_readers_share_one_rate(clock: Clock) -> None:
 
 def test_a_backup_leaves_half_of_the_processors_to_the_servers() -> None:
     program = (
-        "import os; from topologies.backup.resource_limits import leave_processors_to_servers as leave; "
+        "import os; from topologies.backup.job.resource_limits import leave_processors_to_servers as leave; "
         "had = len(os.sched_getaffinity(0)); leave(); print(had, len(os.sched_getaffinity(0)))"
     )
     had, left = map(int, subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout.split())

@@ -5,8 +5,8 @@ from urllib.error import HTTPError
 
 import pytest
 
-from topologies.backup import rest_server
-from topologies.backup.restic import Repository
+from topologies.backup.repository import rest_server
+from topologies.backup.repository.restic import Repository
 from topologies.errors import Unreachable
 
 PLACE = "rest:https://host/team/shop/"

@@ -13,21 +13,22 @@ import pytest
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, inventory, manifest, node, record
 from tests.unit.observations import formed, grouped, identifier, silent, with_line
 from tests.unit.observations import observed as live
-from topologies.backup import container_job, prepare_nodes
-from topologies.backup import restore_by_files as restore_module
-from topologies.backup import restore_files as fetch_module
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.manifest import Manifest
-from topologies.backup.restic import Repository
-from topologies.backup.restore_by_files import _choose_files, _require_unchanged, not_serving, restore_by_files
-from topologies.backup.restore_compatibility import FilesDoNotFit, assign_files, engine_problem, require_capacity, require_no_data
-from topologies.backup.restore_files import WantedFile, fetch, swap
-from topologies.backup.run_job import StackBackups
+from topologies.backup.job import main as container_job
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.repository.restic import Repository
+from topologies.backup.restore import by_files as restore_module
+from topologies.backup.restore import exchange_files as fetch_module
+from topologies.backup.restore import prepare_nodes
+from topologies.backup.restore.by_files import _choose_files, _require_unchanged, not_serving, restore_by_files
+from topologies.backup.restore.compatibility import FilesDoNotFit, assign_files, engine_problem, require_capacity, require_no_data
+from topologies.backup.restore.exchange_files import WantedFile, fetch, swap
 from topologies.errors import CheckFailed, HoldsData, Unreachable, UsageError
 from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.servers.capacity import Capacity
 from topologies.servers.replies import ClusterNode, data_memory_bytes
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 from topologies.stack import lock as alone_module
 from topologies.stack.inventory import Access, Credentials
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from topologies.backup.restic import Repository
-from topologies.backup.restore_files import NEW_FILES, WantedFile, fetch
+from topologies.backup.repository.restic import Repository
+from topologies.backup.restore.exchange_files import NEW_FILES, WantedFile, fetch
 from topologies.errors import Unreachable
 
 DATA = b"x" * 1_000_000

@@ -7,9 +7,9 @@ from zoneinfo import ZoneInfo
 from hypothesis import given
 from hypothesis import strategies as some
 
-from topologies.backup.catalogue import BackupEntry
-from topologies.backup.retention import decide_retention, last_verified
-from topologies.spec.backup_fields_and_defaults import Retention
+from topologies.backup.repository.catalogue import BackupEntry
+from topologies.backup.repository.retention import decide_retention, last_verified
+from topologies.spec.fields.backup import Retention
 
 NOW = datetime(2026, 6, 30, 12, tzinfo=UTC)
 ZONE = ZoneInfo("Europe/Berlin")

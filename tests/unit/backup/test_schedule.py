@@ -8,14 +8,14 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from topologies.backup.agent_tasks import AgentState, Task
-from topologies.backup.health import judge
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.run_job import StackBackups
-from topologies.backup.schedule import is_due, next_after, rehearsal_due, served_until
+from topologies.backup.agent.health import judge
+from topologies.backup.agent.schedule import is_due, next_after, rehearsal_due, served_until
+from topologies.backup.agent.tasks import AgentState, Task
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.run_job import StackBackups
 from topologies.commands import backup as backup_script
 from topologies.errors import UsageError
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 BERLIN = ZoneInfo("Europe/Berlin")
 NOON = datetime(2026, 6, 30, 12, tzinfo=UTC)

@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from topologies.backup import maintenance
-from topologies.backup.catalogue import BackupEntry, entries, tags_of
-from topologies.backup.exported_key import export_key, import_key
-from topologies.backup.job_context import BackupHome, JobContext
-from topologies.backup.restic import RepositoryEntry
-from topologies.backup.run_job import StackBackups
+from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository import maintenance
+from topologies.backup.repository.catalogue import BackupEntry, entries, tags_of
+from topologies.backup.repository.exported_key import export_key, import_key
+from topologies.backup.repository.restic import RepositoryEntry
 from topologies.commands import backup as command
 from topologies.errors import InvalidInput, Unreachable
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 from topologies.stack import stack_config
 
 PHRASE = "correct horse battery"

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import cluster, record
-from topologies.backup import shard_snapshots
-from topologies.backup.shard_snapshots import ShardSnapshots
-from topologies.backup.source_nodes import choose_sources
+from topologies.backup.job import shard_snapshots
+from topologies.backup.job.shard_snapshots import ShardSnapshots
+from topologies.backup.job.source_nodes import choose_sources
 from topologies.errors import CheckFailed
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 PAUSE_SECONDS = 60
 

@@ -11,7 +11,7 @@ from topologies.errors import ExitCode
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import connection
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, Credentials
 
 PASSWORDS = {"app": "secret", "admin": "other"}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from topologies.backup.restore_by_files import FileRestoreResult
+from topologies.backup.restore.by_files import FileRestoreResult
 from topologies.commands import backup, replay, restore
-from topologies.data.copy.run import CopyResult
+from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 
 PARTLY = Comparison((), compared=7, left_out=1, certain=True, left_out_fields=2)

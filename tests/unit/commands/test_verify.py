@@ -11,7 +11,7 @@ from tests.live.sweep import forsaken
 from tests.waiting import wait_until
 from topologies.commands.verify import exit_code
 from topologies.errors import ExitCode
-from topologies.verify.run import Check
+from topologies.verify.run_checks import Check
 from topologies.verify.subject import read_processes
 
 RECORD = (

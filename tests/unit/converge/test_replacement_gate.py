@@ -16,7 +16,7 @@ from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory as inventory_data
 from topologies.providers import ConvergenceProvider, GateProvider
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access
 
 PLAN = make_plan(Spec.model_validate({"topology": "cluster"}), "shop", addressing(7))

@@ -10,7 +10,6 @@ from topologies.converge import temporary_replicas
 from topologies.converge.leaving_nodes import Change
 from topologies.converge.temporary_replicas import Surge, with_temporary_replicas
 from topologies.hosts.node_containers import like
-from topologies.plan.acl_rules import DATA_NODES
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import TEMPORARY_REPLICA, Plan, make_plan
@@ -18,8 +17,9 @@ from topologies.plan.outputs import entry
 from topologies.plan.outputs import inventory as inventory_data
 from topologies.provision.conflicts import problems
 from topologies.provision.existing_nodes import shape_change
+from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.checks import check
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory, NodeEntry
 
 

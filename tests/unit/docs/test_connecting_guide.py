@@ -6,7 +6,7 @@ import pytest
 
 from tests.live.harness import ROOT
 from topologies.plan.outputs import timing
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 PAGE = ROOT / "docs" / "guide" / "connecting.md"
 LINKED = re.compile(r"\]\(\.\./\.\./(examples/[^)]+)\)")

@@ -8,8 +8,8 @@ from tests.unit.observations import inventory_of, observed, primary
 from topologies.health.drift import certificate_drift
 from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
+from topologies.security.certificate_renewal import alarm_time, renewal_time
 from topologies.servers.tls_handshake import ServedCertificate
-from topologies.spec.certificate_renewal import alarm_time, renewal_time
 
 DAY = 86400.0
 STACK = inventory_of("standalone", tls="required")

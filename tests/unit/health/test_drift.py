@@ -11,7 +11,7 @@ from topologies.health.container_comparison import declared_container, live_cont
 from topologies.health.drift import UP, Drift, parameter_drift
 from topologies.health.parameters import declared_parameters
 from topologies.node.engine_defaults import undeclared
-from topologies.plan.acl_rules import DATA_NODES
+from topologies.security.acl_rules import DATA_NODES
 from topologies.servers.acl_users import User, declared_user, live_user, user_problems
 from topologies.spec.acl_syntax import allowed_commands
 from topologies.spec.server_parameters import OWNED, recorded

@@ -14,8 +14,8 @@ from topologies.errors import ToolkitError
 from topologies.hosts.container_code import pack
 
 BACKUP_JOBS = (
-    "topologies.backup.agent",
-    "topologies.backup.container_job",
+    "topologies.backup.agent.main",
+    "topologies.backup.job.main",
     "topologies.backup.point_in_time.file_server",
 )
 

@@ -9,7 +9,7 @@ from topologies.hosts.host_check import HostFacts, find_host_problems, seconds_a
 from topologies.hosts.network_probe import LARGE
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 PLAN = make_plan(Spec.model_validate({"topology": "cluster", "tls": "required", "hosts": HOSTS}), "shop", addressing(7))

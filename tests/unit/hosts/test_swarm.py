@@ -8,7 +8,7 @@ import pytest
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts import swarm
 from topologies.hosts.swarm import outdated_members, remove_host
-from topologies.spec.fields_and_defaults import HostSpec
+from topologies.spec.fields.stack import HostSpec
 
 
 def member(address: str, state: str) -> dict[str, object]:

@@ -15,9 +15,9 @@ from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import Busy, CheckFailed, HoldsData
 from topologies.health.observation import NodeState, Observation
 from topologies.migration import abandon, cut_over, release, return_risk
-from topologies.migration.flow import Flow
 from topologies.migration.record import Record, State
 from topologies.migration.relay import Relay
+from topologies.migration.server_flow import Flow
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.stream_commands import KeyPositions, Router

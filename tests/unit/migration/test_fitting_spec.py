@@ -7,7 +7,7 @@ import pytest
 
 from topologies.migration.fitting_spec import fitting_spec, unfit
 from topologies.migration.source_facts import SourceFacts
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import parse_spec
 
 PLAIN = SourceFacts(

@@ -7,7 +7,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from topologies.data.copy.target_shards import TargetShards
-from topologies.migration.flow import Flow
+from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import Note
 from topologies.migration.stream_commands import Key, KeyPositions, Router
 

@@ -10,11 +10,11 @@ from typing import Any, cast
 import pytest
 
 from topologies.migration import mirror
-from topologies.migration.flow import Flow, FlowProgress
-from topologies.migration.flows import Flows
 from topologies.migration.mirror import KeyFollower, Mirror
 from topologies.migration.notifications import Events
 from topologies.migration.relay import Relay
+from topologies.migration.server_flow import Flow, FlowProgress
+from topologies.migration.source_flows import Flows
 from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.target import Target
 from topologies.servers.connect import open_client

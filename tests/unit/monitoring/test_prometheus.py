@@ -8,7 +8,7 @@ import yaml
 from tests.unit.observations import inventory_of
 from topologies.monitoring.alerts import outage_seconds, rules
 from topologies.monitoring.prometheus import PASSWORDS, own_prometheus
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, Credentials
 
 

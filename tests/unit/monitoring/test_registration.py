@@ -12,8 +12,8 @@ from topologies.monitoring.container_config import alertmanager_config
 from topologies.monitoring.registration import registration
 from topologies.monitoring.roles import metrics
 from topologies.plan.addresses import addressing
-from topologies.spec.fields_and_defaults import Spec
-from topologies.spec.monitoring_fields import MonitoringSettings
+from topologies.spec.fields.monitoring import MonitoringSettings
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET
 
 WEBHOOK = "https://hooks.example.com/s3cret"

@@ -11,7 +11,7 @@ from topologies.plan.addresses import Addressing, addressing, choose_index, pref
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import entry
 from topologies.servers.node_connections import helper_endpoint
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import (
     FILES_OCTET,
     FIRST_PORT,

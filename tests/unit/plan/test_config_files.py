@@ -4,13 +4,13 @@ import hashlib
 
 import pytest
 
-from topologies.plan.acl_rules import DATA_NODES, data_node_rules
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import shared_files, stack_files
 from topologies.plan.nodes import Plan, make_plan
 from topologies.plan.redis_conf_parameters import data_node_parameters
+from topologies.security.acl_rules import DATA_NODES, data_node_rules
 from topologies.spec.default_objectives import failover_bound_seconds
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 PASSWORDS = {user: f"{user}-secret" for user in DATA_NODES}
 

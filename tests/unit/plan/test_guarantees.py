@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from topologies.plan.guarantees import Guarantees, guarantees
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 
 def promised(topology: str, **fields: Any) -> Guarantees:

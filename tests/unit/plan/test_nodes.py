@@ -14,7 +14,7 @@ from topologies.byte_sizes import MIB
 from topologies.plan.addresses import addressing
 from topologies.plan.memory import container_limit
 from topologies.plan.nodes import Plan, make_plan
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 

@@ -12,7 +12,7 @@ from topologies.plan.host_losses import host_losses
 from topologies.plan.nodes import Plan, make_plan, read_places, written_places
 from topologies.plan.placement import place_nodes
 from topologies.spec.checks.hosts import hosts as check_hosts
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 
 def spec(topology: str, zones: list[str | None], **fields: Any) -> Spec:

@@ -4,7 +4,7 @@ import pytest
 
 from topologies.provision import bring_up
 from topologies.provision.recovery import StackState
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 
 def test_a_forgotten_host_that_is_back_loses_its_old_containers_first(monkeypatch: pytest.MonkeyPatch) -> None:

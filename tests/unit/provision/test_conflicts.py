@@ -12,7 +12,7 @@ from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
 from topologies.provision.backup_agent_files import container_name, file_server_name
 from topologies.provision.conflicts import problems
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 OWNER = "0123456789ab"
 

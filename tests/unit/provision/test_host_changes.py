@@ -13,7 +13,7 @@ from topologies.errors import InvalidInput, Unreachable
 from topologies.health.observation import NodeState
 from topologies.provision import host_changes
 from topologies.provision.host_changes import without, without_copy
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack import absent_hosts, pulumi
 from topologies.stack.inventory import Inventory
 

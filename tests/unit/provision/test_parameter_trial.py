@@ -6,7 +6,7 @@ from topologies.hosts.engine_state import EngineState, FoundContainer
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, make_plan
 from topologies.provision.parameter_trial import is_due
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 
 def plan_of(**fields: object) -> Plan:

@@ -11,7 +11,7 @@ from topologies.hosts.engine_state import EngineState, FoundContainer
 from topologies.hosts.owned_objects import labels
 from topologies.plan.nodes import Plan
 from topologies.provision import program
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import absent_hosts
 

@@ -11,7 +11,7 @@ from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.provision.publishing import SECRET_SIGNATURE, STACK_TYPE, with_published_primary
 from topologies.provision.recovery import PRIMARY_TYPE
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.other_project import COMPONENT_TYPE
 

@@ -11,7 +11,7 @@ import pytest
 from topologies.errors import CheckFailed, Unreachable
 from topologies.provision import recovery
 from topologies.provision.recovery import StackObject, StackState, parse_state, unknown_objects
-from topologies.spec.fields_and_defaults import HostSpec, Spec
+from topologies.spec.fields.stack import HostSpec, Spec
 from topologies.stack import pulumi
 
 URN = "urn:pulumi:cluster::redis-topologies::docker:index/container:Container::"

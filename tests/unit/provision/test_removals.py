@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.provision.removals import may_go_on, removals
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.stack import pulumi
 
 DEPLOYED = inventory_of("sentinel", replicas=2, users={"reports": "+get"})

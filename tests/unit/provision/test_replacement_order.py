@@ -12,7 +12,7 @@ from topologies.plan.nodes import Plan, PlannedNode, make_plan
 from topologies.provision.existing_nodes import ShapeChange
 from topologies.provision.node_container import container_revision
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 OLD, NEW, BROKEN = "sha256:old", "sha256:new", "sha256:broken"
 

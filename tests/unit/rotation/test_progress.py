@@ -6,9 +6,9 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.rotation.progress import authority_warning, describe, is_unfinished
-from topologies.stack.certificate_authority import AUTHORITY_LIFE, new_authority
+from topologies.security.certificate_authority import AUTHORITY_LIFE, new_authority
+from topologies.security.rotation_phases import NO_ROTATIONS, Rotation, Rotations
 from topologies.stack.inventory import Inventory, Login
-from topologies.stack.rotation_phases import NO_ROTATIONS, Rotation, Rotations
 
 NOW = datetime(2026, 12, 18, 12, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)

@@ -8,9 +8,9 @@ import pytest
 from tests.unit.observations import inventory_of
 from topologies.health.observation import NodeState, Observation
 from topologies.rotation.schedule import what_is_due
+from topologies.security.certificate_authority import AUTHORITY_LIFE, CLOCK_SKEW, new_authority
 from topologies.servers.tls_handshake import ServedCertificate
-from topologies.spec.rotation_fields import RotationSettings
-from topologies.stack.certificate_authority import AUTHORITY_LIFE, CLOCK_SKEW, new_authority
+from topologies.spec.fields.rotation import RotationSettings
 from topologies.stack.inventory import Login
 
 DAY = 86400.0

@@ -1,7 +1,7 @@
 """A rotation changes passwords only; users that were changed by hand are restored as ever."""
 
+from topologies.security.password_generations import password_hash
 from topologies.servers.acl_users import declared_user, live_user, only_rotated
-from topologies.stack.password_generations import password_hash
 
 OLD, NEW = password_hash("old"), password_hash("new")
 CATEGORIES = {"all": frozenset({"get", "set"}), "read": frozenset({"get"})}

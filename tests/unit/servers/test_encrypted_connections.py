@@ -13,11 +13,11 @@ import pytest
 import redis
 from redis.connection import SSLConnection
 
+from topologies.security.certificate_authority import Authority, expiry, issue, new_authority
 from topologies.servers import connect
 from topologies.servers.connect import connect_as_application, new_connection, open_client
 from topologies.servers.timeouts import Timeouts
 from topologies.servers.tls_handshake import certificate_of, certificate_on, fingerprint, fingerprint_at
-from topologies.stack.certificate_authority import Authority, expiry, issue, new_authority
 
 TIMEOUTS = Timeouts(5.0, 5.0)
 BEGAN = datetime.now(UTC) - timedelta(days=400)

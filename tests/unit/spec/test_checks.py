@@ -6,7 +6,7 @@ import pytest
 
 from topologies.spec.checks import check
 from topologies.spec.checks.engine import OLDEST_VERSIONS, OWN_VERSIONS
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 GIB = 1024**3
 DIGEST = "a" * 64

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from topologies.spec.backup_fields_and_defaults import BackupSettings
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import MAX_MEMBERS
 
 

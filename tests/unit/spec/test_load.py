@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from topologies.errors import ExitCode, InvalidInput
 from topologies.paths import PROJECT_FOLDER
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec, parse_spec
 
 

@@ -11,16 +11,16 @@ from topologies.drills.judge import objectives as judged
 from topologies.drills.load.load_plan import Load
 from topologies.drills.runner import DrillRequest, load_of
 from topologies.paths import PROJECT_FOLDER
-from topologies.plan.acl_rules import DATA_NODES
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory
+from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.checks import check
 from topologies.spec.default_objectives import default_objectives, objectives_of, policy_of
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.field_paths import all_fields
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.load import parse_spec
 from topologies.spec.objectives import Objectives
 from topologies.stack.inventory import Inventory

@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 
 from topologies.paths import PROJECT_FOLDER
-from topologies.plan.acl_rules import DATA_NODES
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import make_plan
+from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.checks.engine import OWN_VERSIONS
 from topologies.spec.checks.parameters import parameters as check_parameters
-from topologies.spec.fields_and_defaults import DEFAULT_VERSIONS, Spec
+from topologies.spec.fields.stack import DEFAULT_VERSIONS, Spec
 from topologies.spec.server_parameters import OWNED, catalogue, parameter_text, recorded
 
 ENGINES = [(name, version) for name, versions in OWN_VERSIONS.items() for version in versions]

@@ -19,8 +19,8 @@ from typing import Any
 from tests.unit.advice.test_diagnosis import PAGES, USERS, judged, key, shard
 from tests.unit.observations import formed, inventory_of, observed, silent
 from topologies import recipes
-from topologies.backup.agent_tasks import AgentState
-from topologies.backup.metrics import metrics as backup_metrics
+from topologies.backup.agent.metrics import metrics as backup_metrics
+from topologies.backup.agent.tasks import AgentState
 from topologies.byte_sizes import MIB
 from topologies.commands import advise, status
 from topologies.commands._command import as_command, exit_code
@@ -36,7 +36,7 @@ from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.spec.field_paths import all_fields, choices
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 DOCUMENTED_NAMES = {

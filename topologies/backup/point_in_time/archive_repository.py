@@ -12,10 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from topologies.backup.point_in_time.segments import ArchiveIndex, Piece, Segment, segments_with
-from topologies.backup.restic import PIPE_BYTES, NoRepository, Repository, RepositoryEntry
+from topologies.backup.repository.restic import PIPE_BYTES, NoRepository, Repository, RepositoryEntry
 from topologies.errors import CheckFailed, ToolkitError
-
-Report = Callable[[str], None]
+from topologies.progress import Report
 
 SEGMENT_FILE, BASE_FILE = "segment", "base"
 ANSWER_SECONDS = 60.0

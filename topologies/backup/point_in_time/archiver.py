@@ -15,14 +15,14 @@ from datetime import timedelta
 from functools import partial
 from typing import Any
 
-from topologies.backup.job_context import ARCHIVE_BEGINS, LOCAL, JobContext, require_new
+from topologies.backup.agent.retries import Retry
+from topologies.backup.job.job_context import ARCHIVE_BEGINS, LOCAL, JobContext, require_new
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NodeFollower, locked
 from topologies.backup.point_in_time.upload import Uploader
-from topologies.backup.repository_locks import ARCHIVE_HOSTS, job_is_alive, remove_abandoned_locks
-from topologies.backup.rest_server import find_archive
-from topologies.backup.restic import Repository
-from topologies.backup.retries import Retry
+from topologies.backup.repository.rest_server import find_archive
+from topologies.backup.repository.restic import Repository
+from topologies.backup.repository.stale_locks import ARCHIVE_HOSTS, job_is_alive, remove_abandoned_locks
 from topologies.errors import Busy, ExitCode, ToolkitError
 
 STATE = "archive.json"

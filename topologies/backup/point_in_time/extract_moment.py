@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from topologies.backup.extract import Report, temporary_volume, writer
+from topologies.backup.job.run_job import StackBackups, run_job
 from topologies.backup.point_in_time.restore_plan import (
     NodeArchive,
     NodeRestorePlan,
@@ -14,7 +14,7 @@ from topologies.backup.point_in_time.restore_plan import (
     write_manifest,
 )
 from topologies.backup.point_in_time.segments import wanted
-from topologies.backup.run_job import StackBackups, run_job
+from topologies.backup.restore.extract import Report, temporary_volume, writer
 from topologies.data.scratch_content import AOF_MANIFEST, FilesOnVolume
 
 

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from topologies.backup.job.resource_limits import is_left_to_servers
 from topologies.backup.point_in_time.aof_copier import AofCopier
 from topologies.backup.point_in_time.node_files import ConnectionLost, HostFiles, NodeFiles, RemoteFiles, local_files
 from topologies.backup.point_in_time.restore_plan import RoleRecord, format_second
-from topologies.backup.resource_limits import is_left_to_servers
 from topologies.errors import Busy, ToolkitError, Unreachable
 from topologies.health.observation import cluster_view
 from topologies.reshard.lease import LEASE, is_valid

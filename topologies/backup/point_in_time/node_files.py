@@ -13,7 +13,7 @@ from io import BytesIO
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol
 
-from topologies.backup.restore_files import AOF_FOLDER
+from topologies.backup.restore.exchange_files import AOF_FOLDER
 from topologies.servers.connect import open_socket
 from topologies.servers.timeouts import Timeouts
 

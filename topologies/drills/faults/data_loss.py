@@ -6,7 +6,7 @@ import sys
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
-from topologies.backup.digest_check import not_compared
+from topologies.backup.restore.digest_check import not_compared
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode

@@ -8,8 +8,8 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import look
 from topologies.health.slots import cluster_slots
+from topologies.reshard.move_slots import MoveResult, abort, carry_out
 from topologies.reshard.proposal import Unfinished, propose
-from topologies.reshard.run import MoveResult, abort, carry_out
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import format_slots, ranges_of
 from topologies.stack.inventory import Access, NodeEntry

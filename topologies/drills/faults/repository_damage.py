@@ -5,12 +5,12 @@ from pathlib import Path
 
 from docker.errors import ContainerError, DockerException
 
-from topologies.backup.job_context import HOME, LOCAL
-from topologies.backup.run_job import home_volume, repository_mount
+from topologies.backup.job.job_context import HOME, LOCAL
+from topologies.backup.job.run_job import home_volume, repository_mount
 from topologies.drills.faults import repository_damage_agent
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 AGENT = Path(repository_damage_agent.__file__)
 

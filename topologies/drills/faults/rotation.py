@@ -12,12 +12,13 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import observe
-from topologies.rotation.run import Begin, Report, all_of, new_authority, new_certificates, new_passwords, read, rotate
+from topologies.progress import Report
+from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, read, rotate
 from topologies.servers.node_connections import Fleet, endpoint, node_client
 from topologies.servers.replies import info_fields, text
 from topologies.servers.tls_handshake import certificate_of, fingerprint_at
 from topologies.spec.durations import seconds_of
-from topologies.spec.rotation_fields import RotationSettings
+from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack import pulumi
 from topologies.stack.inventory import Access, NodeEntry

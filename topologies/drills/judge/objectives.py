@@ -9,10 +9,10 @@ from pydantic import ValidationError
 
 from topologies.drills.judge.verdict import ObjectiveResult, Verdict
 from topologies.errors import InvalidInput
-from topologies.spec.backup_fields_and_defaults import BackupObjectives, BackupSettings
 from topologies.spec.default_objectives import default_objectives
 from topologies.spec.failover_time import FaultKind, Timing
 from topologies.spec.failure_policy import FailurePolicy
+from topologies.spec.fields.backup import BackupObjectives, BackupSettings
 from topologies.spec.objectives import Budget, Limit, Objectives
 from topologies.stack.inventory import Inventory
 

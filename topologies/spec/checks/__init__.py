@@ -19,7 +19,7 @@ from topologies.spec.checks.sentinel import sentinels
 from topologies.spec.checks.shape import applicable_fields, shape, surge
 from topologies.spec.checks.tls import encryption, rotation
 from topologies.spec.checks.users import users
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, SpecFindings, refuse
 from topologies.spec.stack_name import STACK_NAME
 

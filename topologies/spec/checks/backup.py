@@ -4,8 +4,8 @@ import functools
 from collections.abc import Iterator
 from zoneinfo import available_timezones
 
-from topologies.spec.backup_fields_and_defaults import AOF_TIMESTAMPS, REMOTE
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.backup import AOF_TIMESTAMPS, REMOTE
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
 NO_PLACE = {"localtime", "Factory"}

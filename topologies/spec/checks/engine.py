@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from topologies.spec.field_paths import listed
-from topologies.spec.fields_and_defaults import DEFAULT_VERSIONS, Spec
+from topologies.spec.fields.stack import DEFAULT_VERSIONS, Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
 OWN_VERSIONS = {"redis": ("7.0", "8.0"), "valkey": ("8.1", "9.1")}

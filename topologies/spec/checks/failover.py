@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from topologies.byte_sizes import write_bytes
 from topologies.plural import plural
 from topologies.spec.checks.sentinel import detection_time
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
 STOP_SECONDS = 21

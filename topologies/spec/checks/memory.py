@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from topologies.byte_sizes import MIB, write_bytes
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
 MIN_MAXMEMORY_BYTES = 16 * MIB

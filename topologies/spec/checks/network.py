@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import FIRST_PORT, INDEX_COUNT, PORTS_PER_STACK, default_subnet
 from topologies.spec.problems import SpecFinding, refuse, warn
 

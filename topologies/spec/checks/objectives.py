@@ -10,7 +10,7 @@ from topologies.plural import plural
 from topologies.spec.default_objectives import FULL_COVERAGE_SECONDS, policy_of
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.failure_policy import EVERYSEC, REPLICATION_IN_FLIGHT, FailurePolicy
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.objectives import Budget, Limit
 from topologies.spec.problems import SpecFinding, refuse, warn
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from topologies.byte_sizes import parse_bytes
 from topologies.spec.field_paths import listed, near
-from topologies.spec.fields_and_defaults import ParameterValue, Spec
+from topologies.spec.fields.stack import ParameterValue, Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
 from topologies.spec.server_parameters import OWNED, SERVER_SIZE, Catalogue, Parameter, catalogue, parameter_text, recorded
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
 MIN_TIMEOUT_SECONDS = 0.5

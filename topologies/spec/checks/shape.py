@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import MAX_MEMBERS, MAX_SHARDS
 from topologies.spec.problems import NO_VALUE, SpecFinding, refuse, warn
 

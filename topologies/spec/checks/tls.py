@@ -4,10 +4,10 @@ import math
 from collections.abc import Iterator
 from ipaddress import AddressValueError, IPv4Address
 
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
+from topologies.spec.fields.tls import handshake_seconds
 from topologies.spec.ports_and_subnets import MAX_SHIFTED_MEMBERS, TLS_PORT_DISTANCE
 from topologies.spec.problems import HIDDEN, SpecFinding, refuse, warn
-from topologies.spec.tls_settings import handshake_seconds
 
 ADDRESS = "network.address"
 

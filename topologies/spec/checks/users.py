@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, Rights, allowed_commands, may_publish, read_rules
 from topologies.spec.field_paths import near
-from topologies.spec.fields_and_defaults import Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
 from topologies.spec.server_commands import command_categories
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS

@@ -10,7 +10,7 @@ from tests.unit.backup.point_in_time.test_archive import ARCHIVE, HIGH, LOW
 from tests.unit.backup.point_in_time.test_upload import Place
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners, unowned_entries
 from topologies.backup.point_in_time.restore_plan import OutsideArchive, RoleRecord, choose_archive, plan_stack, restorable
-from topologies.backup.restic import RepositoryEntry
+from topologies.backup.repository.restic import RepositoryEntry
 from topologies.errors import CheckFailed, InvalidInput
 
 

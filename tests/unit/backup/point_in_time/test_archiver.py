@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import inventory
-from topologies.backup.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import BackupHome, JobContext
 from topologies.backup.point_in_time import archiver as module
 from topologies.backup.point_in_time.archiver import STATE, archive_repository
 from topologies.errors import Unreachable
-from topologies.spec.backup_fields_and_defaults import BackupSettings
+from topologies.spec.fields.backup import BackupSettings
 
 
 def work(folder: Path, repository: str = "rest:https://host:8000/") -> Any:

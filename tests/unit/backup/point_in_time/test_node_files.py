@@ -13,7 +13,7 @@ from tests.unit.observations import inventory_of
 from topologies.backup.point_in_time import file_server, follow_nodes, node_files
 from topologies.backup.point_in_time.node_files import ConnectionLost, HostFiles, RemoteFiles
 from topologies.backup.point_in_time.restore_plan import RoleRecord
-from topologies.stack.certificate_authority import issue, new_authority
+from topologies.security.certificate_authority import issue, new_authority
 from topologies.stack.inventory import Access, Credentials
 
 PASSWORD = "of the agent"

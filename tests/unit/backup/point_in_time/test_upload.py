@@ -32,9 +32,9 @@ from topologies.backup.point_in_time.segments import (
     wanted,
 )
 from topologies.backup.point_in_time.upload import Uploader
-from topologies.backup.restic import NoRepository, RepositoryEntry
+from topologies.backup.repository.restic import NoRepository, RepositoryEntry
 from topologies.errors import CheckFailed, Unreachable
-from topologies.spec.backup_fields_and_defaults import beside
+from topologies.spec.fields.backup import beside
 
 
 class _Upload:

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from tests.unit.drills.stacks import inventory
-from topologies.backup.restore_by_files import FileRestoreResult
+from topologies.backup.restore.by_files import FileRestoreResult
 from topologies.commands.restore import as_common_data
-from topologies.data.copy.run import CopyResult
+from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.drills.faults import accidental_flush
 from topologies.drills.faults.containers import StackContainers

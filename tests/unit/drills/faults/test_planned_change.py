@@ -10,8 +10,8 @@ from topologies.drills.faults import planned_change
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.planned_change import Reshard
+from topologies.reshard.move_slots import MoveResult
 from topologies.reshard.proposal import Unfinished
-from topologies.reshard.run import MoveResult
 from topologies.reshard.slot_plan import Move
 from topologies.stack.inventory import Access, Credentials
 

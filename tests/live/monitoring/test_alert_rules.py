@@ -1,0 +1,191 @@
+"""Prometheus's own tool accepts the rules of every topology, and each alert fires in its case and in no other."""
+
+import io
+import json
+import tarfile
+from collections.abc import Mapping
+from typing import Any
+
+import pytest
+import yaml
+
+from tests.live.docker_hosts import HOSTS
+from tests.live.harness import build_image, engine
+from tests.unit.observations import inventory_of
+from topologies.monitoring.alerts import ALERTS, rules
+from topologies.monitoring.container_config import alertmanager_config
+from topologies.monitoring.image import IMAGE
+from topologies.spec.fields.monitoring import MonitoringSettings
+
+SECONDS = 600
+PRIMARY = 'stack="shop", node="node-1-1", shard="1", kind="data"'
+REPLICA = 'stack="shop", node="node-1-2", shard="1", kind="data"'
+SENTINEL = 'stack="shop", node="sentinel-1", shard="0", kind="sentinel"'
+
+
+def always(value: float) -> str:
+    return f"{value}x{SECONDS}"
+
+
+MIB = 1024**2
+HEALTHY = {
+    f"redis_node_up{{{PRIMARY}}}": always(1),
+    f"redis_node_up{{{REPLICA}}}": always(1),
+    f'redis_node_role{{{PRIMARY}, role="primary"}}': always(1),
+    f'redis_node_role{{{REPLICA}, role="replica"}}': always(1),
+    f"redis_node_link_up{{{REPLICA}}}": always(1),
+    f'redis_connected_slave_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}': always(1),
+    f"redis_sentinel_master_ckquorum_status{{{SENTINEL}}}": always(1),
+    f"redis_cluster_slots_assigned{{{PRIMARY}}}": always(16384),
+    f'redis_errors_total{{{PRIMARY}, err="OOM"}}': always(7),
+    f"redis_memory_used_bytes{{{PRIMARY}}}": always(100 * MIB),
+    f"redis_memory_max_bytes{{{PRIMARY}}}": always(256 * MIB),
+    f'redis_instance_info{{{PRIMARY}, role="master", maxmemory_policy="noeviction"}}': always(1),
+    f"redis_rejected_connections_total{{{PRIMARY}}}": always(3),
+    f"redis_rdb_last_bgsave_status{{{PRIMARY}}}": always(1),
+    f"redis_aof_last_write_status{{{PRIMARY}}}": always(1),
+    f"redis_aof_last_bgrewrite_status{{{PRIMARY}}}": always(1),
+    f"redis_client_output_buffer_limit_disconnections_total{{{PRIMARY}}}": always(2),
+    f"redis_evicted_clients_total{{{PRIMARY}}}": always(2),
+    f"redis_evicted_keys_total{{{PRIMARY}}}": always(2),
+    'redis_disk_free_bytes{stack="shop"}': always(20_000 * MIB),
+    'redis_backup_problems{stack="shop"}': always(0),
+    'up{stack="shop", job="backups"}': always(1),
+    f"redis_certificate_expires_seconds{{{PRIMARY}}}": always(90 * 86400),
+    f"redis_certificate_alarm_seconds{{{PRIMARY}}}": always(80 * 86400),
+}
+FAILED_OVER = {  # after 20 s the primary dies, after 28 s the replica replaces it
+    f"redis_node_up{{{PRIMARY}}}": "1x19 0x580",
+    f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x19 stale",
+    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x27 stale",
+    f'redis_node_role{{{REPLICA}, role="primary"}}': "_x28 1x571",
+    f"redis_node_link_up{{{REPLICA}}}": "1x19 0x7 stale",
+}
+SWITCHED_OVER = {
+    f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x19 stale",
+    f'redis_node_role{{{PRIMARY}, role="replica"}}': "_x20 1x579",
+    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x20 stale",  # the look falls between the two changes
+    f'redis_node_role{{{REPLICA}, role="primary"}}': "_x21 1x578",
+}
+SLOWLY_SWITCHED_OVER = SWITCHED_OVER | {  # on a busy machine
+    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x22 stale",
+    f'redis_node_role{{{REPLICA}, role="primary"}}': "_x23 1x576",
+}
+SWITCHED_OVER_TWICE = SWITCHED_OVER | {
+    f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x19 _x20 1x560",
+    f'redis_node_role{{{PRIMARY}, role="replica"}}': "_x20 1x17 stale",
+    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x20 stale _x18 1x560",
+    f'redis_node_role{{{REPLICA}, role="primary"}}': "_x23 1x14 stale",
+}
+FILLING = {f"redis_memory_used_bytes{{{PRIMARY}}}": f"{150 * MIB}+{MIB // 4}x200 {200 * MIB}x400"}
+"""It grows by 0.25 MiB per second, and stops after 200 s."""
+RESTORED = {
+    f"redis_node_up{{{PRIMARY}}}": always(0),
+    f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x9 stale",
+    'redis_operation{stack="shop", operation="restore", phase=""}': "1x400 stale",
+}
+LAG = f'redis_connected_slave_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}'
+CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
+    ("sentinel", {}, 599, set()),
+    ("cluster", {}, 599, set()),
+    ("cluster", SWITCHED_OVER, 23, set()),
+    ("cluster", SWITCHED_OVER, 100, set()),
+    ("cluster", SLOWLY_SWITCHED_OVER, 25, set()),
+    ("cluster", SWITCHED_OVER_TWICE, 43, set()),
+    ("cluster", FAILED_OVER, 27, set()),
+    ("cluster", FAILED_OVER, 30, {"RedisFailover"}),
+    ("sentinel", FAILED_OVER, 31, {"RedisFailover"}),  # 8 s without a primary, and 9 s are allowed
+    ("cluster", FAILED_OVER, 200, {"RedisFailover", "RedisNodeDown"}),
+    ("cluster", FAILED_OVER, 590, {"RedisNodeDown"}),
+    ("cluster", {f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x9 stale"}, 60, {"RedisShardWithoutPrimary"}),
+    ("cluster", {f"redis_node_link_up{{{REPLICA}}}": always(0)}, 100, {"RedisReplicaNotInSync"}),
+    (
+        "cluster",
+        {LAG: always(30)},
+        60,
+        {"RedisReplicationLag"},
+    ),
+    ("sentinel", {f"redis_sentinel_master_ckquorum_status{{{SENTINEL}}}": always(0)}, 60, {"RedisSentinelsWithoutQuorum"}),
+    ("cluster", {f"redis_cluster_slots_assigned{{{PRIMARY}}}": always(16000)}, 60, {"RedisSlotsWithoutNode"}),
+    ("cluster", {f'redis_errors_total{{{PRIMARY}, err="OOM"}}': "0+3x599"}, 120, {"RedisWritesRefused"}),
+    ("cluster", {f"redis_memory_used_bytes{{{PRIMARY}}}": always(250 * MIB)}, 60, {"RedisMemoryAlmostFull"}),
+    ("cluster", {f"redis_memory_max_bytes{{{PRIMARY}}}": always(512 * MIB)}, 400, {"RedisNotAsDeclared"}),
+    ("cluster", {f"redis_memory_max_bytes{{{PRIMARY}}}": always(0)}, 400, {"RedisNotAsDeclared"}),
+    ("cluster", {f"redis_rejected_connections_total{{{PRIMARY}}}": "3x30 9x500"}, 60, {"RedisConnectionsRejected"}),
+    ("cluster", {f"redis_aof_last_write_status{{{PRIMARY}}}": always(0)}, 60, {"RedisPersistenceFails"}),
+    ("cluster", {f"redis_evicted_clients_total{{{PRIMARY}}}": "2x30 3x500"}, 60, {"RedisSlowConsumer"}),
+    ("cluster", {f"redis_evicted_keys_total{{{PRIMARY}}}": "2x30 3x500"}, 60, {"RedisKeysEvicted"}),
+    ("cluster", FILLING, 190, {"RedisMemoryFillsUp"}),
+    ("cluster", FILLING, 290, set()),
+    ("cluster", {'redis_disk_free_bytes{stack="shop"}': always(1100 * MIB)}, 60, {"RedisDiskAlmostFull"}),
+    ("cluster", {'redis_backup_problems{stack="shop"}': always(1)}, 100, {"RedisBackupProblem"}),
+    ("cluster", {'up{stack="shop", job="backups"}': always(0)}, 100, {"RedisBackupProblem"}),
+    ("sentinel", {f"redis_certificate_alarm_seconds{{{PRIMARY}}}": always(30)}, 60, {"RedisCertificateExpires"}),
+    ("cluster", RESTORED, 300, set()),
+    ("cluster", RESTORED, 590, {"RedisNodeDown", "RedisShardWithoutPrimary"}),
+    ("sentinel", {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(0)}, 100, {"RedisNodeDown", "RedisHostDown"}),
+    ("cluster", {f"redis_client_output_buffer_limit_disconnections_total{{{PRIMARY}}}": "2x30 3x500"}, 60, {"RedisSlowConsumer"}),
+)
+
+
+def case(changes: Mapping[str, str], at: int, expected: set[str]) -> dict[str, Any]:
+    """One case in the format of promtool: exactly these alerts fire."""
+    return {
+        "interval": "1s",
+        "input_series": [{"series": name, "values": values} for name, values in {**HEALTHY, **changes}.items()],
+        "promql_expr_test": [
+            {
+                "expr": 'group by (alertname) (ALERTS{alertstate="firing"})',
+                "eval_time": f"{at}s",
+                "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in sorted(expected)],
+            }
+        ],
+    }
+
+
+def promtool(files: Mapping[str, str], command: str) -> str:
+    """Run promtool in a container with `files`; raises docker's ContainerError when it finds a problem."""
+    build_image("monitoring")
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name, text in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.size = len(text.encode())
+            archive.addfile(entry, io.BytesIO(text.encode()))
+    container = engine().containers.create(IMAGE, ["sh", "-c", f"cd /tmp && {command}"], network_mode="none")
+    try:
+        container.put_archive("/tmp", packed.getvalue())  # noqa: S108 - inside the container
+        container.start()
+        code = container.wait(timeout=180)["StatusCode"]
+        output = container.logs().decode()
+    finally:
+        container.remove(force=True)
+    assert code == 0, output
+    return output
+
+
+def test_rules_are_valid() -> None:
+    topologies = ("standalone", "replication", "sentinel", "cluster")
+    files = {f"{topology}.yml": yaml.safe_dump(rules(inventory_of(topology))) for topology in topologies}
+    promtool(files, "promtool check rules --lint-fatal *.yml")
+
+
+@pytest.mark.parametrize("topology", ["sentinel", "cluster"])
+def test_each_alert_fires_in_its_case_only(topology: str) -> None:
+    tests = [case(changes, at, expected) for kind, changes, at, expected in CASES if kind == topology]
+    plan = {"rule_files": ["rules.yml"], "evaluation_interval": "1s", "tests": tests}
+    hosts = HOSTS if topology == "sentinel" else {}
+    inventory = inventory_of(topology, backup={"schedule": "0 3 * * *"}, tls="required", hosts=hosts)
+    files = {"rules.yml": yaml.safe_dump(rules(inventory)), "tests.yml": yaml.safe_dump(plan)}
+    promtool(files, "promtool test rules tests.yml")
+
+
+def test_alertmanager_accepts_the_receivers() -> None:
+    email = {"to": "ops@example.com", "sender": "redis@example.com", "server": "smtp.example.com:587", "username": "ops"}
+    settings = MonitoringSettings.model_validate({"webhook": "https://example.com/x", "email": {**email, "password": "s3cret"}})
+    config = alertmanager_config({"shop": settings.receivers, "other": MonitoringSettings().receivers})
+    promtool({"alertmanager.json": json.dumps(config)}, "amtool check-config alertmanager.json")
+
+
+def test_every_alert_has_a_case() -> None:
+    assert {name for *_, expected in CASES for name in expected} == {alert.name for alert in ALERTS}

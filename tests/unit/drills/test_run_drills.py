@@ -1,0 +1,111 @@
+"""Running all drills: each is run, whatever became of the others, and the worst result counts."""
+
+from contextlib import nullcontext
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from tests.unit.observations import inventory_of
+from topologies.drills import run_drills
+from topologies.drills.definition import catalogue, find
+from topologies.drills.run_drills import DrillResult, run_all, run_drill, worst_exit_code
+from topologies.drills.runner import DrillRequest
+from topologies.errors import CheckFailed, ExitCode, InvalidInput, Undetermined
+from topologies.stack.inventory import Access
+
+DRILLS = list(catalogue().values())[:4]
+
+
+def journal(code: ExitCode, interrupted: bool = False, stalled: bool = False, summary: str = "") -> Any:
+    found = SimpleNamespace(exit_code=code, interrupted=interrupted, is_void=stalled, summary=summary)
+    found.model_copy = lambda update: SimpleNamespace(**{**vars(found), **update})
+    return found
+
+
+def run_with(
+    monkeypatch: pytest.MonkeyPatch, *ends: Any, drills: int | None = None
+) -> tuple[ExitCode, list[DrillResult], list[DrillRequest]]:
+    """Run as many drills as there are ends: a journal, or an error that is raised."""
+    orders: list[DrillRequest] = []
+    left = iter(ends)
+
+    class Runner:
+        def __init__(self, _access: Access, order: DrillRequest, _progress: object) -> None:
+            orders.append(order)
+
+        def run(self) -> Any:
+            end = next(left)
+            if isinstance(end, BaseException):
+                raise end
+            return end
+
+    monkeypatch.setattr(run_drills, "DrillRunner", Runner)
+    monkeypatch.setattr(run_drills, "_save", lambda *_: None)
+    monkeypatch.setattr(run_drills, "drill_lock", lambda *_: nullcontext())
+    access = cast(Access, SimpleNamespace(inventory=inventory_of("cluster")))
+    found: list[DrillResult] = []
+    code = run_all(
+        access, [DrillRequest(drill, Path("reports")) for drill in DRILLS[: drills or len(ends)]], lambda _: None, found.append
+    )
+    return code, found, orders
+
+
+def test_a_refused_drill_does_not_keep_the_others_from_running(monkeypatch: pytest.MonkeyPatch) -> None:
+    ends = (Undetermined("not run"), journal(ExitCode.MISSED), InvalidInput("does not fit"), journal(ExitCode.OK))
+    code, found, _ = run_with(monkeypatch, *ends)
+    assert [result.exit_code for result in found] == [ExitCode.UNKNOWN, ExitCode.MISSED, ExitCode.INVALID, ExitCode.OK]
+    assert code is ExitCode.MISSED, "a missed objective is worse than anything that is not known"
+
+
+def test_only_an_interruption_ends_it_early_also_when_an_objective_was_missed_before(monkeypatch: pytest.MonkeyPatch) -> None:
+    for last in (journal(ExitCode.MISSED, interrupted=True), KeyboardInterrupt()):
+        _, found, _ = run_with(monkeypatch, journal(ExitCode.OK), last, journal(ExitCode.OK))
+        assert len(found) == 2
+
+
+def test_a_stack_that_is_not_healthy_is_waited_for_at_length_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    broken = CheckFailed("not in its steady state")
+    _, _, orders = run_with(monkeypatch, broken, broken, journal(ExitCode.OK), journal(ExitCode.OK))
+    assert [order.patience_seconds for order in orders] == [90, 10, 10, 90]
+
+
+def test_a_drill_is_run_again_while_the_machine_stalls_but_not_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
+    stalled = journal(ExitCode.UNKNOWN, stalled=True)
+    _, found, orders = run_with(monkeypatch, stalled, journal(ExitCode.OK), *[stalled] * 4, drills=2)
+    assert [order.drill.name for order in orders] == [DRILLS[0].name] * 2 + [DRILLS[1].name] * 4
+    assert [result.exit_code for result in found] == [ExitCode.OK, ExitCode.UNKNOWN]
+    monkeypatch.setattr(run_drills, "REPEAT_SECONDS", 0)
+    assert len(run_with(monkeypatch, stalled, drills=1)[2]) == 1, "a slow machine makes each run longer"
+
+
+def test_the_report_names_the_void_runs_before_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    void = [journal(ExitCode.UNKNOWN, stalled=True, summary=summary) for summary in ("3 s.", "4 s.")]
+    _, _, orders = run_with(monkeypatch, *void, journal(ExitCode.OK), journal(ExitCode.OK), drills=2)
+    first, second = f"{run_drills.EARLIER_RUN}. 3 s.", f"{run_drills.EARLIER_RUN}. 4 s."
+    assert [order.notes for order in orders] == [(), (first,), (first, second), ()]
+
+
+@pytest.mark.parametrize(
+    ("codes", "worst"),
+    [
+        ((), ExitCode.UNKNOWN),
+        ((ExitCode.OK, ExitCode.OK), ExitCode.OK),
+        ((ExitCode.UNKNOWN, ExitCode.MISSED, ExitCode.OK), ExitCode.MISSED),
+        ((ExitCode.UNKNOWN, ExitCode.UNREACHABLE), ExitCode.UNREACHABLE),
+        ((ExitCode.BROKEN, ExitCode.BUSY), ExitCode.BROKEN),
+        ((ExitCode.INTERRUPTED, ExitCode.MISSED), ExitCode.MISSED),
+    ],
+)
+def test_the_worst_exit_code_stands_for_all(codes: tuple[ExitCode, ...], worst: ExitCode) -> None:
+    assert worst_exit_code(codes) is worst
+
+
+def test_no_twin_is_created_for_a_report_that_cannot_be_written(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    monkeypatch.setattr(run_drills, "drill_lock", lambda *_: nullcontext())
+    monkeypatch.setattr(run_drills, "twin_of", lambda *_: pytest.fail("a twin was created"))
+    access = cast(Access, SimpleNamespace(inventory=inventory_of("cluster")))
+    with pytest.raises(InvalidInput, match="cannot hold the report"):
+        run_drill(access, DrillRequest(find("power-loss"), tmp_path / "file" / "report"), lambda _: None)

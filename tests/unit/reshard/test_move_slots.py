@@ -1,0 +1,62 @@
+"""What is left to move, round by round."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from tests.unit.cluster_views import formed, refresh, seen
+from topologies.errors import Busy
+from topologies.reshard import move_slots as module
+from topologies.reshard.move_slots import _Run
+from topologies.reshard.slot_plan import Move
+from topologies.reshard.throttle import Limits
+from topologies.servers.replies import SLOT_COUNT
+from topologies.stack.inventory import Access, Credentials
+
+
+class Journal:
+    """Half-moved slots as a journal has them."""
+
+    def __init__(self, *half_moved: Move) -> None:
+        self.half_moved = half_moved
+
+    def clear_half_moved(self) -> None:
+        self.half_moved = ()
+
+
+def run_with(journal: Any) -> _Run:
+    access = Access(inventory=formed().inventory, credentials=Credentials.of({"admin": "secret"}))
+    fleet: Any = SimpleNamespace()
+    return _Run(access, fleet, journal, Limits(), print, lambda _: None)
+
+
+def test_a_half_moved_slot_goes_forward_and_then_back_when_the_move_is_aborted() -> None:
+    """It must not count as half moved again once it is on its way back: it would move to and fro for ever."""
+    cluster = formed()
+    run = run_with(Journal(Move("node-1-1", "node-2-1", (0,))))
+    run._unmarked = {1: "node-2-1"}
+    back = {0: "node-1-1", 1: "node-1-1"}
+    assert run._remaining(seen(cluster), back) == ((Move("node-1-1", "node-2-1", (0, 1)),), ())
+    cluster.members["node-1-1"].slots, cluster.members["node-2-1"].slots = ((2, 5460),), ((0, 1), (5461, 10921))
+    refresh(cluster)
+    assert run._remaining(seen(cluster), back) == ((), (Move("node-2-1", "node-1-1", (0, 1)),))
+    assert run._remaining(seen(formed()), back) == ((), ())
+
+
+def test_no_slot_moves_while_the_stack_is_closed_for_a_restore(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Also not by `resume`, `abort`, or a mover that was at work before."""
+    cluster = seen(formed())
+    first, *others = cluster.observation.nodes
+    closed = replace(cluster.observation, nodes=(replace(first, closed_for="20260101"), *others))
+    monkeypatch.setattr(module, "look", lambda *_: closed)
+    with pytest.raises(Busy, match="moving slots has to wait"):
+        run_with(Journal()).observe()
+
+
+def test_slots_that_somebody_else_moves_are_left_out() -> None:
+    run = run_with(Journal())
+    run._moved_by_others = {SLOT_COUNT - 1}
+    placement = {SLOT_COUNT - 1: "node-1-1", SLOT_COUNT - 2: "node-1-1"}
+    assert run._remaining(seen(formed()), placement) == ((), (Move("node-3-1", "node-1-1", (SLOT_COUNT - 2,)),))

@@ -1,0 +1,113 @@
+"""Whether a stack's backups are as promised, from what its agent and jobs noted. Pure."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime, tzinfo
+from typing import Any
+
+from topologies.backup.agent.schedule import REHEARSAL_GRACE, is_ahead, rehearsal_due
+from topologies.backup.agent.tasks import AgentState, Step
+from topologies.spec.fields.backup import BackupSettings
+
+
+@dataclass(frozen=True)
+class BackupHealth:
+    """`problems` turn `status` red; `hints` only remind; `summary` says what is known."""
+
+    summary: str
+    problems: tuple[str, ...] = ()
+    hints: tuple[str, ...] = ()
+
+
+def judge(
+    settings: BackupSettings, status: Mapping[str, Any], agent: Mapping[str, Any], archive: Mapping[str, Any], now: datetime,
+    stack: str, zone: tzinfo | None = None,
+) -> BackupHealth:  # fmt: skip
+    """`status` is what jobs noted, `agent` what the agent is about to do, `archive` how far it is.
+
+    `zone` is that of the schedules; containers know only the one that came with their request.
+    """
+    problems, hints = [], []
+    success, failure = status.get("last_success"), status.get("last_failure")
+    parts = [f"last {success['id']}, {age(now, success['at'])} old" if success else "none yet"]
+    if settings.point_in_time:
+        how_far, wrong = _archived(settings, archive, now)
+        parts.append(how_far)
+        problems += wrong
+    if agent.get("next"):
+        parts.append(f"next {datetime.fromisoformat(agent['next']).isoformat(timespec='minutes')}")
+    if failure:
+        problems.append(f"the last backup failed {age(now, failure['at'])} ago: {failure['reason']}")
+    problems += _failing_steps(agent)
+    limit = settings.objectives.rpo_seconds
+    if success and is_ahead(datetime.fromtimestamp(success["at"], UTC), now):
+        problems.append(f"the clock went back: {success['id']} is dated later than now; scripts/backup.py create --stack {stack}")
+    if limit and success and now.timestamp() - success["at"] > limit:
+        problems.append(f"the newest backup is {age(now, success['at'])} old, backup.objectives.rpo_seconds is {limit:g}")
+    lines, overdue = _rehearsal(
+        settings, status.get("last_rehearsal"), AgentState.of_data(agent).since, now, zone or settings.zone
+    )
+    parts += lines
+    problems += [f"{why}: run scripts/backup.py rehearse --stack {stack}" for why in overdue]
+    for kind in ("verification", "rehearsal"):
+        last = status.get(f"last_{kind}")
+        if last and last["state"] != "passed":
+            problems.append(f"the last {kind} failed: {last['reason']}")
+    if success and not status.get("exported"):
+        hints.append(f"nobody can read the backups without this machine: scripts/backup.py export-key --stack {stack}")
+    return BackupHealth(", ".join(parts), tuple(problems), tuple(hints))
+
+
+def _failing_steps(agent: Mapping[str, Any]) -> Iterator[str]:
+    """Steps after a backup that the agent repeats. A failed backup itself stands among the notes of the jobs."""
+    tasks = AgentState.of_data(agent).tasks
+    steps: dict[Step, str] = {"verify": "the newest backup could not be verified", "prune": "old backups could not be removed"}
+    for step, what in steps.items():
+        task = tasks.get(step)
+        if task and task.reason:
+            retry = datetime.fromtimestamp(task.retry_at, UTC).isoformat(timespec="minutes")
+            yield f"{what} ({task.failures} attempts, the next at {retry}): {task.reason}"
+
+
+def _archived(settings: BackupSettings, archive: Mapping[str, Any], now: datetime) -> tuple[str, list[str]]:
+    """How far the archive is, and what is wrong with it."""
+    problems = [f"archive: {problem}" for problem in archive.get("problems", ())]
+    until = archive.get("current_until", 0.0)
+    if not until:
+        return "archive not open yet", [*problems, "no second can be restored yet, as far as the backup agent knows"]
+    lag, limit = max(0.0, now.timestamp() - until), settings.objectives.lag_seconds
+    if lag > limit:
+        problems.append(f"the archive trails by {lag:.0f} s, backup.objectives.lag_seconds is {limit:g}")
+    since = datetime.fromtimestamp(archive["restorable"][0], UTC).isoformat(timespec="seconds") if archive["restorable"] else "?"
+    return f"archived from {since} without a gap until {lag:.1f} s ago", problems
+
+
+def _rehearsal(
+    settings: BackupSettings, rehearsed: Mapping[str, Any] | None, since: datetime | None, now: datetime, zone: tzinfo
+) -> tuple[list[str], list[str]]:  # fmt: skip
+    """When the next rehearsal is due, and why it should have been before. One that failed is a problem of its own.
+
+    The time for the first one counts from the first start of the agent.
+    """
+    latest = rehearsed["at"] if rehearsed else since.timestamp() if since else None
+    last = f"the last rehearsal is {age(now, rehearsed['at'])} old" if rehearsed else "no backup was ever rehearsed"
+    lines, overdue = [], []
+    if settings.rehearsal:
+        due = rehearsal_due(settings.rehearsal, zone, latest, now)
+        moment = due.isoformat(timespec="minutes") if due else "now"
+        lines.append(f"rehearsal due {moment}")
+        if due is None or due + REHEARSAL_GRACE < now:
+            overdue.append(f"{last}, backup.rehearsal is {settings.rehearsal!r}")
+    hours = settings.objectives.rehearsal_hours
+    if hours is not None and not (latest and now.timestamp() - latest <= hours * 3600):
+        overdue.append(f"{last}, backup.objectives.rehearsal_hours is {hours:g}")
+    return lines, overdue
+
+
+def age(now: datetime, moment: float) -> str:
+    """Time since a moment for people: '45 s', '3 h'."""
+    seconds = max(0.0, now.astimezone(UTC).timestamp() - moment)
+    for unit, size in (("d", 86400), ("h", 3600), ("min", 60)):
+        if seconds >= 2 * size:
+            return f"{seconds // size:.0f} {unit}"
+    return f"{seconds:.0f} s"

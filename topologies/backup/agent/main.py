@@ -1,0 +1,123 @@
+"""The main program of a stack's backup agent: makes backups by schedule, verifies and prunes them, and archives.
+
+It runs in a container of its own, which `pulumi up` provides. Its request and code come through the configuration volume. When
+they change, the agent ends and Docker starts it again.
+"""
+
+import hashlib
+import json
+import signal
+import sys
+import time
+from collections.abc import Callable, Mapping
+from contextlib import nullcontext
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from topologies.backup.agent import metrics
+from topologies.backup.agent.tasks import AgentState, Step, Task
+from topologies.backup.job.job_context import AGENT_STATE, ALIVE, BackupHome, JobContext
+from topologies.backup.job.main import do_create
+from topologies.backup.point_in_time import archiver
+from topologies.backup.repository import maintenance
+from topologies.backup.repository.catalogue import LATEST
+from topologies.backup.repository.stale_locks import job_is_alive
+from topologies.errors import Busy, CheckFailed, ToolkitError
+
+FOLDER = Path("/config/backup")
+REQUEST = "request.json"
+CODE = "code.b64"
+POLL_SECONDS = 5.0
+
+Clock = Callable[[], datetime]
+
+
+def now() -> datetime:
+    return datetime.now(UTC)
+
+
+def main() -> None:
+    """Follow the schedule, and archive, until the code or the request changes or the container stops."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+    # restic sends it to the process that a lock names, to see whether that lives; the number may be from before a restart.
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    version = _version()
+    try:
+        job = JobContext(json.loads((FOLDER / REQUEST).read_text()), BackupHome(), _log)
+    except ValueError as error:  # `status` shows the last line of the log
+        sys.exit(f"its settings are not valid: {' '.join(str(error).splitlines()[1:3]) or error}")
+    _save(job, _load(job).after_restart(now()))
+    metrics.serve(job)
+    with job_is_alive(job.home), archiver.archiving(job, _log) if job.settings.point_in_time else nullcontext():
+        while _version() == version:
+            ALIVE.touch()
+            work(job)
+            time.sleep(POLL_SECONDS)
+
+
+def work(job: JobContext, clock: Clock = now) -> None:
+    """Do the steps that are due, each until it succeeds."""
+    if job.settings.schedule is None:
+        return
+    state = _load(job).follow_schedule(job.settings.schedule, job.zone, clock())
+    _save(job, state)
+    while step := state.due(clock()):
+        task = state.tasks[step]
+        _save(job, state.with_task(step, Task(task.failures, reason=task.reason, running=True)))
+        try:
+            state = ACTIONS[step](job, state)
+        except Busy as error:
+            _log({"event": "postponed", "step": step, "reason": str(error)})
+            state = state.with_task(step, task.postponed(clock()))
+        except ToolkitError as error:
+            _log({"event": "failed", "step": step, "reason": str(error)})
+            state = state.with_task(step, task.failed(str(error), clock()))
+        _save(job, state)
+
+
+def _create(job: JobContext, state: AgentState) -> AgentState:
+    made = do_create(job)
+    _log({"event": "created", "id": made["id"]})
+    return state.without("create").with_task("verify", Task()).with_task("prune", Task())
+
+
+def _verify(job: JobContext, state: AgentState) -> AgentState:
+    """Read the backup that was made last back. While it is damaged nothing is pruned; the catalogue and `status` say so."""
+    made = job.home.status().get("last_success")
+    try:
+        maintenance.verify(job, made["id"] if made else LATEST)
+    except CheckFailed as error:
+        _log({"event": "damaged", "reason": str(error)})
+        return state.without("verify", "prune")
+    return state.without("verify")
+
+
+def _prune(job: JobContext, state: AgentState) -> AgentState:
+    removed = [one["id"] for one in maintenance.prune(job, dry_run=False) if not one["keep"]]
+    _log({"event": "pruned", "ids": removed})
+    return state.without("prune")
+
+
+ACTIONS: Mapping[Step, Callable[[JobContext, AgentState], AgentState]] = {"create": _create, "verify": _verify, "prune": _prune}
+"""What each step does; returns the state after it succeeded."""
+
+
+def _load(job: JobContext) -> AgentState:
+    return AgentState.of_data(job.home.read(AGENT_STATE))
+
+
+def _save(job: JobContext, state: AgentState) -> None:
+    data = state.to_data()
+    if data != job.home.read(AGENT_STATE):
+        job.home.write(AGENT_STATE, json.dumps(data))
+
+
+def _log(event: dict[str, Any]) -> None:
+    if event.get("event") != "progress":
+        print(now().isoformat(timespec="seconds"), json.dumps(event), flush=True)
+
+
+def _version() -> str:
+    """Changes with the code and the request."""
+    return hashlib.sha256((FOLDER / CODE).read_bytes() + (FOLDER / REQUEST).read_bytes()).hexdigest()

@@ -1,0 +1,143 @@
+"""Makes one backup: snapshots of all shards, straight into the repository, and then the manifest.
+
+The manifest is written last. Snapshots without one belong to an interrupted run: they are not listed, and the next run removes
+them.
+"""
+
+import contextlib
+import time
+from collections.abc import Callable, Sequence
+
+from topologies.backup.job.shard_snapshots import Report, ShardSnapshots
+from topologies.backup.job.snapshot_stream import StreamBroken
+from topologies.backup.job.source_nodes import NodeReport, ask_nodes, choose_sources, slots_served
+from topologies.backup.repository.catalogue import MANIFEST_FILE, tags_of
+from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, skew_seconds
+from topologies.backup.repository.restic import Repository
+from topologies.errors import Busy, CheckFailed, ToolkitError
+from topologies.servers.node_connections import Fleet
+from topologies.servers.replies import Slots
+from topologies.spec.fields.backup import BackupSettings
+from topologies.stack.inventory import Access, Inventory
+
+USER = "backup"
+FAILOVER_SECONDS = 30.0
+POLL_SECONDS = 0.5
+
+
+def create(
+    access: Access, settings: BackupSettings, users: dict[str, str], repository: Repository, backup_id: str, report: Report
+) -> Manifest:  # fmt: skip
+    """Back the stack up; returns the manifest of a complete backup.
+
+    Raises what went wrong, after storing a manifest that says so, if the repository still accepts one.
+    """
+    began = time.time()
+    inventory = access.inventory
+    with Fleet(access, inventory.data_nodes, user=USER) as fleet:
+        nodes = ask_nodes(fleet, inventory)
+        slots = slots_served(nodes)
+        sources = choose_sources(nodes, inventory, settings.source, settings.max_lag_seconds)
+        report({"event": "sources", "id": backup_id, "sources": {s.shard: f"{s.node.name} ({s.role})" for s in sources}})
+        snapshots = ShardSnapshots(access, settings, repository, backup_id, report)
+        failure: BaseException | None = None
+        try:
+            snapshots.take(fleet, sources)
+            if not _slots_stayed(fleet, inventory, slots):
+                raise CheckFailed(
+                    "slots moved while the backup was made, so keys may be in two snapshots or in none; make another backup"
+                )
+        except Busy:  # the stack is closed for a restore, so nothing was begun
+            raise
+        except BaseException as error:  # also an interrupt: the backup is marked as failed first
+            failure = error
+    manifest = _manifest(inventory, users, backup_id, began, nodes, snapshots, len(sources), settings, failure)
+    if failure is None and (missing := gaps(manifest)):
+        failure = CheckFailed("; ".join(missing))
+        manifest = manifest.model_copy(update={"state": "failed", "reason": str(failure)})
+    if failure is not None:
+        with contextlib.suppress(ToolkitError):  # perhaps the repository is what failed
+            store_manifest(repository, manifest, inventory.owner)
+        raise failure
+    store_manifest(repository, manifest, inventory.owner)
+    return manifest
+
+
+def create_with_retry(
+    access: Access, settings: BackupSettings, users: dict[str, str], repository: Repository, new_id: Callable[[], str],
+    report: Report,
+) -> Manifest:  # fmt: skip
+    """As `create`, and once more when a source stopped in the middle. A server that dies or is promoted closes the connection
+    of its reader. The interrupted backup stays in the catalogue as failed."""
+    try:
+        return create(access, settings, users, repository, new_id(), report)
+    except StreamBroken as error:
+        report({"event": "again", "reason": str(error)})
+    _await_sources(access, settings)
+    return create(access, settings, users, repository, new_id(), report)
+
+
+def _await_sources(access: Access, settings: BackupSettings) -> None:
+    """Wait for the end of a failover. When it takes too long, the next attempt says which shard cannot be read."""
+    deadline = time.monotonic() + FAILOVER_SECONDS
+    with Fleet(access, access.inventory.data_nodes, user=USER) as fleet:
+        while time.monotonic() < deadline:
+            nodes = ask_nodes(fleet, access.inventory)
+            with contextlib.suppress(ToolkitError):
+                slots_served(nodes)
+                choose_sources(nodes, access.inventory, settings.source, settings.max_lag_seconds)
+                return
+            time.sleep(POLL_SECONDS)
+
+
+def _slots_stayed(fleet: Fleet, inventory: Inventory, before: tuple[Slots, ...]) -> bool:
+    """Whether the same ranges of slots are still served together, by whichever node. While a node is silent, a failover may
+    be under way, so this waits for its end."""
+    deadline = time.monotonic() + FAILOVER_SECONDS
+    while True:
+        nodes = ask_nodes(fleet, inventory)
+        if slots_served(nodes) == before:
+            return True
+        is_silent = any(isinstance(one, ToolkitError) for one in nodes.values())
+        if not is_silent or time.monotonic() > deadline:
+            return False
+        time.sleep(POLL_SECONDS)
+
+
+def store_manifest(repository: Repository, manifest: Manifest, owner: str) -> str:
+    """Store the entry that makes a set of snapshots a backup; returns its id."""
+    tags = tags_of(manifest.stack, manifest.id, "manifest", state=manifest.state, owner=owner)
+    return repository.store_text(MANIFEST_FILE, manifest.model_dump_json(indent=1), tags)
+
+
+def _manifest(
+    inventory: Inventory, users: dict[str, str], backup_id: str, began: float, nodes: dict[str, NodeReport | ToolkitError],
+    snapshots: ShardSnapshots, shard_count: int, settings: BackupSettings, failure: BaseException | None,
+) -> Manifest:  # fmt: skip
+    versions = sorted({one.info.version for one in nodes.values() if isinstance(one, NodeReport)})
+    records = _in_order(snapshots.records)
+    reason = None if failure is None else str(failure) or type(failure).__name__
+    return Manifest(
+        id=backup_id,
+        state="failed" if reason else "complete",
+        reason=reason,
+        stack=inventory.stack,
+        topology=inventory.topology,
+        engine=inventory.engine.name,
+        version=versions[-1] if versions else inventory.engine.version,
+        began=began,
+        ended=time.time(),
+        skew_seconds=skew_seconds(records),
+        consistent=bool(settings.pause_milliseconds) and reason is None,
+        pause_seconds=snapshots.pause_seconds,
+        shards=records,
+        shard_count=shard_count,
+        users=users,
+        parameters=inventory.parameters,
+        modules=tuple(sorted({name for one in nodes.values() if isinstance(one, NodeReport) for name in one.modules})),
+        spec=inventory.spec,
+    )
+
+
+def _in_order(records: Sequence[ShardRecord]) -> tuple[ShardRecord, ...]:
+    return tuple(sorted(records, key=lambda one: one.shard))

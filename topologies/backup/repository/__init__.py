@@ -1,0 +1,1 @@
+"""The restic repository: its catalogue, manifests, retention and maintenance."""

@@ -1,0 +1,192 @@
+"""Verifies, checks and prunes backups."""
+
+import hashlib
+import json
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from topologies.backup.agent.schedule import is_ahead
+from topologies.backup.job.job_context import BEGUN, JobContext
+from topologies.backup.point_in_time.archive_repository import ArchiveRepository
+from topologies.backup.point_in_time.archiver import archive_repository
+from topologies.backup.point_in_time.restore_plan import restorable
+from topologies.backup.repository.catalogue import BackupEntry, shard_file, tags_of
+from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, missing_snapshots
+from topologies.backup.repository.restic import Repository
+from topologies.backup.repository.retention import KEPT_AFTER_RESTORE, decide_retention
+from topologies.backup.repository.stale_locks import remove_abandoned_locks
+from topologies.errors import CheckFailed, ToolkitError
+
+
+def verify(job: JobContext, name: str) -> dict[str, Any]:
+    """Read a backup completely and compare every shard with the manifest; the result is stored in the catalogue.
+
+    The cache is not used, because another machine would not have it. Raises CheckFailed naming what is damaged or missing.
+    """
+    began = time.time()
+    repository = job.repository.without_cache()
+    with job.home.lock("verify"):
+        entry = job.find(name)
+        remove_abandoned_locks(job)
+        try:
+            manifest = job.manifest(entry, uncached=repository)
+            assert manifest is not None  # noqa: S101 - restorable ones have one
+            there = {one.id for one in repository.snapshots(stack=job.stack, set=entry.id)}
+            if missing := [*gaps(manifest), *missing_snapshots(manifest, there)]:
+                raise CheckFailed("; ".join(missing))
+            for shard in manifest.shards:
+                _verify_shard(job, repository, manifest, shard)
+        except CheckFailed as error:
+            record(job, entry, "verification", "failed", {"reason": str(error)})
+            raise CheckFailed(f"backup {entry.id} is damaged: {error}") from None
+        done = {"id": entry.id, "bytes": manifest.bytes, "seconds": time.time() - began}
+        record(job, entry, "verification", "passed", done)
+    return done
+
+
+def _verify_shard(job: JobContext, repository: Repository, manifest: Manifest, shard: ShardRecord) -> None:
+    digest, size = hashlib.sha256(), 0
+    for chunk in repository.read(shard.snapshot, shard_file(shard.shard)):
+        digest.update(chunk)
+        size += len(chunk)
+    if (size, digest.hexdigest()) != (shard.bytes, shard.sha256):
+        raise CheckFailed(
+            f"shard {shard.shard} of backup {manifest.id} (snapshot {shard.snapshot[:8]}) has {size} bytes with SHA-256 "
+            f"{digest.hexdigest()[:16]}, the manifest says {shard.bytes} with {shard.sha256[:16]}"
+        )
+    job.report({"event": "verified", "shard": shard.shard, "bytes": size})
+
+
+def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: dict[str, Any]) -> None:
+    """Store the result of a verification or rehearsal in the catalogue. A failure is noted even if the repository accepts
+    nothing."""
+    note = {"id": entry.id, "state": state, "at": time.time(), **content}
+    job.home.note(**{f"last_{kind}": note})
+    tags = tags_of(job.stack, entry.id, kind, state=state)
+    try:
+        job.repository.store_text(f"{kind}.json", json.dumps(note), tags)
+    except ToolkitError:
+        if state == "passed":
+            raise
+
+
+def prune(job: JobContext, dry_run: bool) -> list[dict[str, Any]]:
+    """Decide which backups are kept; without `dry_run` the others are removed, and their space is freed, also that of interrupted
+    runs."""
+    with job.home.lock("prune"):
+        known = job.own_entries()
+        damaged = {one.id for one in known if job.damage(one)}
+        now = datetime.now(UTC)
+        restored = job.home.restored_since((now - KEPT_AFTER_RESTORE).timestamp())
+        decisions = decide_retention(known, job.settings.retention, job.zone, now, damaged, restored)
+        removed = [one.entry for one in decisions if not one.keep]
+        if not dry_run and (removed or job.home.status().get(BEGUN)):
+            remove_abandoned_locks(job)
+            for snapshots in entries_to_remove(removed):
+                job.repository.forget(snapshots)
+            job.repository.run("prune")
+        return [
+            {"id": one.entry.id, "state": one.entry.state, "keep": one.keep, "reasons": list(one.reasons)} for one in decisions
+        ]
+
+
+def entries_to_remove(removed: Sequence[BackupEntry]) -> list[list[str]]:
+    """The entries of these backups in the order of their removal, manifests first: an interruption then leaves no backup that
+    only looks complete. Pure."""
+    manifests = [entry.manifest for entry in removed if entry.manifest]
+    others = [snapshot for entry in removed for snapshot in entry.snapshots if snapshot != entry.manifest]
+    return [snapshots for snapshots in (manifests, others) if snapshots]
+
+
+@dataclass(frozen=True)
+class Check:
+    """One named check of the backups of a stack. `hint` says what to do when it is not `ok`."""
+
+    name: str
+    ok: bool
+    text: str
+    hint: str = ""
+
+
+def check(job: JobContext, read_data: bool) -> list[dict[str, Any]]:
+    """Run all checks that are possible."""
+    return [asdict(one) for one in _checks(job, read_data)]
+
+
+def _checks(job: JobContext, read_data: bool) -> Iterator[Check]:
+    def attempt(name: str, what: Callable[[], Any], good: str, hint: str) -> tuple[Check, Any]:
+        try:
+            return Check(name, True, good), what()
+        except ToolkitError as error:
+            return Check(name, False, str(error), hint), None
+
+    opened, entries = attempt("repository", job.own_entries, "it opens with this stack's password", "see docs/guide/backup.md")
+    yield opened
+    arguments = ("check", "--read-data") if read_data else ("check",)
+    if job.settings.point_in_time:
+        yield _archive(job, arguments)  # a repository of its own, which is there before the first backup
+    if entries is None:
+        return
+    what = "every object was read and is sound" if read_data else "its structure is sound (--read-data reads every object)"
+    with job.home.lock("check"):
+        structure, _ = attempt(
+            "integrity", lambda: _integrity(job, arguments), what, "restore from another copy of the repository"
+        )
+    yield structure
+    complete = [entry for entry in entries if entry.is_restorable]
+    damaged = {entry.id: why for entry in complete if (why := job.damage(entry))}
+    against = "; ".join(f"{name} is damaged: {why}" for name, why in damaged.items())
+    yield Check("whole", not damaged, against or "no backup is known to be damaged", "scripts/backup.py create, then verify")
+    yield _newest(job, [entry for entry in complete if entry.id not in damaged])
+    proven = [entry for entry in complete if entry.is_proven and entry.id not in damaged]
+    text = f"{proven[-1].id} was verified" if proven else "no sound backup was ever verified"
+    yield Check("verified", bool(proven), text, "scripts/backup.py verify latest")
+    exported = job.home.status().get("exported")
+    text = "the key was exported" if exported else "nobody can read these backups without the volume of this machine"
+    yield Check("key", bool(exported), text, "scripts/backup.py export-key")
+
+
+def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
+    remove_abandoned_locks(job)
+    job.repository.run(*arguments)
+
+
+def _archive(job: JobContext, arguments: tuple[str, ...]) -> Check:
+    """Whether the archive's repository is sound, and what can be restored from it."""
+    try:
+        repository = archive_repository(job)
+        if not repository.exists():
+            return Check("archive", False, "it has no repository yet", "does the backup agent run? scripts/status.py")
+        _check_repository(repository, arguments)
+        found = restorable(ArchiveRepository(repository, job.stack, job.owner).load().archives.values())
+    except ToolkitError as error:
+        return Check("archive", False, str(error), "seconds from before may be lost; the next rewrite begins a new base")
+    if not found:
+        return Check("archive", False, "no second can be restored from it", "does the backup agent run? scripts/status.py")
+    since, until = (datetime.fromtimestamp(second, UTC).isoformat() for second in found[-1])
+    return Check("archive", True, f"its repository is sound and holds every second from {since} to {until}")
+
+
+def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> None:
+    """Check a repository while the agent writes to it. What the agent removes meanwhile looks damaged once, but not twice."""
+    try:
+        repository.run(*arguments, "--no-lock")
+    except CheckFailed:
+        repository.run(*arguments, "--no-lock")
+
+
+def _newest(job: JobContext, complete: list[BackupEntry]) -> Check:
+    if not complete:
+        return Check("newest", False, "there is no complete backup", "scripts/backup.py create")
+    now = datetime.now(UTC)
+    if is_ahead(complete[-1].at, now):
+        return Check(
+            "newest", False, f"the clock went back: {complete[-1].id} is dated later than now", "scripts/backup.py create"
+        )
+    age = (now - complete[-1].at).total_seconds()
+    limit = job.settings.objectives.rpo_seconds
+    text = f"{complete[-1].id} is {age:.0f} s old" + (f", backup.objectives.rpo_seconds is {limit:g}" if limit else "")
+    return Check("newest", limit is None or age <= limit, text, "scripts/backup.py create; is the schedule often enough?")

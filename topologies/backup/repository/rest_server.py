@@ -1,0 +1,59 @@
+"""Asks a REST server what restic has no command for (https://restic.readthedocs.io/en/stable/REST_backend.html)."""
+
+import base64
+import ssl
+from collections.abc import Callable
+from http import HTTPStatus
+from urllib.error import HTTPError
+from urllib.parse import unquote, urlsplit, urlunsplit
+from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
+
+from topologies.backup.repository.restic import REACH_SECONDS, Repository
+from topologies.errors import Unreachable
+from topologies.spec.fields.backup import ARCHIVE_FOLDER, REST, beside
+
+MOST_FOLDERS = 2
+"""rest-server answers 404 for a repository that lies deeper."""
+
+
+def rest_request(repository: Repository, method: str, path: str) -> None:
+    """Send a request as restic would: with its login and CA, and without a proxy. Raises OSError unless it succeeds."""
+    parts = urlsplit(repository.location.removeprefix(REST))
+    user = unquote(parts.username or "") or repository.secret("RESTIC_REST_USERNAME")
+    login = base64.b64encode(f"{user}:{repository.secret('RESTIC_REST_PASSWORD')}".encode()).decode()
+    base = urlunsplit(parts._replace(netloc=parts.netloc.rpartition("@")[2])).rstrip("/")
+    headers = {"Authorization": f"Basic {login}"} if user else {}
+    opener = build_opener(ProxyHandler({}), HTTPSHandler(context=ssl.create_default_context(cafile=repository.ca_file)))
+    opener.open(Request(f"{base}/{path}", method=method, headers=headers), timeout=REACH_SECONDS).close()  # noqa: S310
+
+
+def find_archive(location: str, open_repository: Callable[[str], Repository]) -> Repository:
+    """The archive of the backups at `location`: a folder in theirs, or NAME-point-in-time where the server has none that deep.
+
+    Servers behind a proxy and other implementations may, so the server is asked, and an archive that exists always counts.
+    Raises Unreachable.
+    """
+    inside = open_repository(beside(location))
+    if not location.startswith(REST) or len(urlsplit(location.removeprefix(REST)).path.strip("/").split("/")) < MOST_FOLDERS:
+        return inside
+    if (status := _status(inside, "config")) == HTTPStatus.OK:
+        return inside
+    if status != HTTPStatus.NOT_FOUND:
+        raise Unreachable(
+            f"the repository at {inside.location} answers {status}; are RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD stored "
+            "(scripts/backup.py secret)?"
+        )
+    sibling = open_repository(f"{location.rstrip('/')}-{ARCHIVE_FOLDER}/")
+    is_too_deep = _status(inside, "") == HTTPStatus.NOT_FOUND  # where a repository can be, rest-server answers 405
+    return sibling if is_too_deep or _status(sibling, "config") == HTTPStatus.OK else inside
+
+
+def _status(repository: Repository, path: str) -> int:
+    try:
+        rest_request(repository, "HEAD", path)
+    except OSError as error:
+        if isinstance(error, HTTPError) and error.code < HTTPStatus.INTERNAL_SERVER_ERROR:
+            error.close()
+            return error.code
+        raise Unreachable(f"the repository at {repository.location} does not answer: {error}; is its server running?") from None
+    return HTTPStatus.OK

@@ -1,0 +1,358 @@
+"""Runs restic on one repository, and translates its failures.
+
+Used in the containers of jobs and agents. The password and other secrets reach restic by file and environment, never as
+arguments. Exit codes: https://restic.readthedocs.io/en/stable/075_scripting.html.
+"""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import threading
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Self
+
+from topologies.backup.job.resource_limits import is_left_to_servers
+from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
+from topologies.spec.fields.backup import SFTP
+
+NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 10, 11, 12
+NO_BUCKET = "bucket does not exist"
+"""An object store's error, after which restic keeps trying, unless it is asked to make the repository."""
+LOCK_PATIENCE = "30s"
+"""How long a command waits for another process that has locked the repository."""
+REACH_SECONDS = 30.0
+"""Limit for the first command. restic itself tries for 15 minutes to reach a server that is down."""
+PIPE_BYTES = 1 << 20
+"""Large pipes save switches between reader and writer. They have this size from the start: some kernels (CVE-2023-52672) never
+wake a writer whose full pipe is enlarged."""
+HOST = "redis-topologies"
+SSH_KEY, SSH_KNOWN_HOSTS = "ssh_key", "ssh_known_hosts"
+"""Files beside the password file, for SFTP. A host with an unknown key is refused."""
+DAMAGE = ("ciphertext verification failed", "does not match", "hash does not match", "invalid data", "not found in repository",
+          "contains errors", "not referenced", "unexpected EOF", "size does not match", "is corrupt", "wrong data",
+          "has errors", "is damaged and must be repaired")  # fmt: skip
+
+AWAY = ("connection refused", "connection reset", "broken pipe", "i/o timeout", "no such host", "no route to host",
+        "network is unreachable", "deadline exceeded")  # fmt: skip
+"""Errors of a connection. They cut replies short, which proves no damage."""
+_CHATTER = ("repository ", "created new cache", "using temporary", "The repository contains damaged", "These damaged files",
+            "Damaged pack files", "restic repair", "Fatal: repository contains errors")  # fmt: skip
+"""Lines of restic beside the reason. Its advice to repair is left out, because a repair gives up data."""
+
+
+class NoRepository(ToolkitError):
+    """There is no repository at that location yet."""
+
+
+@dataclass(frozen=True)
+class RepositoryEntry:
+    """An entry of a repository, which restic calls a snapshot."""
+
+    id: str
+    time: datetime
+    tags: Mapping[str, str]
+
+
+class Repository:
+    """One restic repository.
+
+    `secrets` returns further environment variables (object store, REST server) each time, because they may be stored later.
+    `cache` is restic's cache folder. `ca_file` holds the certificates with which the server is checked, instead of the system's.
+    """
+
+    def __init__(
+        self, location: str, password_file: Path, cache: Path | None, secrets: Callable[[], Mapping[str, str]] = dict[str, str],
+        ca_file: Path | None = None,
+    ) -> None:  # fmt: skip
+        self.location = location
+        self.ca_file = ca_file
+        self._password_file, self._cache, self._secrets = password_file, cache, secrets
+
+    def secret(self, name: str) -> str:
+        """One of the `secrets`; empty when it is not stored."""
+        return self._secrets().get(name, "")
+
+    def without_cache(self) -> "Repository":
+        """The same repository without restic's cache, which would hide damage."""
+        return Repository(self.location, self._password_file, None, self._secrets, self.ca_file)
+
+    @property
+    def _environment(self) -> dict[str, str]:
+        return {
+            **{name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR", "SSL_CERT_FILE") if name in os.environ},
+            **self._secrets(),
+            "RESTIC_REPOSITORY": self.location,
+            "RESTIC_PASSWORD_FILE": str(self._password_file),
+            **({"RESTIC_CACHE_DIR": str(self._cache)} if self._cache else {}),
+            **({"RESTIC_CACERT": str(self.ca_file)} if self.ca_file else {}),
+            "RESTIC_PROGRESS_FPS": "0.2",
+        }
+
+    def exists(self) -> bool:
+        """Whether there is a repository. Raises Unreachable when the password does not open it, or when it does not answer."""
+        try:
+            self.run("cat", "config", "--no-lock", seconds=REACH_SECONDS)
+        except NoRepository:
+            return False
+        return True
+
+    def is_laid_out(self) -> bool:
+        """Whether a local folder holds a repository."""
+        return (Path(self.location) / "config").is_file()
+
+    def may_be_locked(self) -> bool:
+        """False for a local repository without locks; of a remote one only restic knows."""
+        locks = Path(self.location) / "locks"
+        return not locks.is_dir() or any(locks.iterdir())
+
+    def require_room(self) -> None:
+        """Raises Unreachable when a local repository is on the disk of the servers, and only their part of it is left."""
+        place, home = Path(self.location), self._password_file.parent
+        if self.is_laid_out() and place.stat().st_dev == home.stat().st_dev and is_left_to_servers(place):
+            raise Unreachable(
+                "the repository is on the disk of the servers, which is nearly full, and they need the rest: without it they "
+                "refuse all writes. Free some room, for example with scripts/backup.py prune, or use another backup.repository"
+            )
+
+    def init(self) -> None:
+        """Create the repository."""
+        self.run("init")
+
+    def locks(self) -> dict[str, str]:
+        """The host of each lock, by the lock's name; "" for a lock that cannot be read."""
+        found = dict.fromkeys(self.run("list", "locks", "--no-lock").split(), "")
+        for name in found:
+            with contextlib.suppress(ToolkitError, ValueError):
+                found[name] = str(json.loads(self.run("cat", "lock", name, "--no-lock"))["hostname"])
+        return found
+
+    def unlock(self) -> None:
+        """Remove locks of this host whose process is gone, and those older than 30 minutes."""
+        self.run("unlock")
+
+    def forget(self, entries: Collection[str], seconds: float | None = None) -> None:
+        """Remove entries by their full ids; `prune` frees their space.
+
+        Raises Unreachable when some are still there: restic 0.18 exits with 0 when it may not delete them.
+        """
+        self.run("forget", *entries, seconds=seconds)
+        if kept := set(entries).intersection(self.run("list", "snapshots", "--no-lock", seconds=seconds).split()):
+            raise Unreachable(
+                f"the repository at {self.location} did not delete {len(kept)} of {len(entries)} entries that are not needed any "
+                "more; is it append-only? Allow deleting there, or see docs/guide/backup.md"
+            )
+
+    def run(self, *arguments: str, text: str | None = None, seconds: float | None = None) -> str:
+        """The output of one command. Raises a ToolkitError for its failure, Unreachable when it takes longer than `seconds`."""
+        command = self._command(arguments)
+        try:
+            result = subprocess.run(
+                command, env=self._environment, input=text, stdin=None if text is not None else subprocess.DEVNULL,
+                capture_output=True, text=True, check=False, timeout=seconds,
+            )  # fmt: skip
+        except subprocess.TimeoutExpired as error:
+            raw: str | bytes = error.stderr or b""  # bytes, whatever was asked for
+            errors = _errors_in(raw if isinstance(raw, str) else raw.decode(errors="replace"))
+            if any(NO_BUCKET in sentence for sentence in errors):
+                raise self.explain(NO_REPOSITORY, "", arguments[0]) from None
+            raise Unreachable(
+                f"the repository at {self.location} did not answer within {seconds:g} s: "
+                f"{'; '.join(errors[-1:]) or 'it reported nothing'}; is its server running?"
+            ) from None
+        if result.returncode != 0:
+            raise self.explain(result.returncode, result.stderr or result.stdout, arguments[0])
+        return result.stdout
+
+    def lines(self, *arguments: str) -> list[dict[str, Any]]:
+        """The JSON lines that a command printed."""
+        return [json.loads(line) for line in self.run(*arguments, "--json").splitlines() if line.startswith("{")]
+
+    def snapshots(self, seconds: float | None = None, **tags: str) -> list[RepositoryEntry]:
+        """Entries with all of these tags, oldest first; raises Unreachable when there is no reply within `seconds`."""
+        wanted = ("--tag", ",".join(f"{name}={value}" for name, value in tags.items())) if tags else ()
+        found = json.loads(self.run("snapshots", "--json", "--no-lock", *wanted, seconds=seconds) or "[]")
+        return sorted((parse_entry(entry) for entry in found or ()), key=lambda one: one.time)
+
+    def store(self, name: str, tags: Mapping[str, str], seconds: float | None = None, compress: bool = True) -> "Upload":
+        """A new entry for a stream of bytes. It fails when it is not stored within `seconds`."""
+        return Upload(self, name, tags, seconds, compress)
+
+    def store_text(self, name: str, text: str, tags: Mapping[str, str]) -> str:
+        """A new entry with this text; returns its id."""
+        with self.store(name, tags) as upload:
+            upload.write(text.encode())
+            return upload.finish()
+
+    def read(self, snapshot: str, name: str) -> Iterator[bytes]:
+        """The bytes of one file of an entry. Raises a ToolkitError for a failure, at the latest after the last byte."""
+        with self._open("dump", "--no-lock", snapshot, f"/{name}") as process:
+            try:
+                assert process.stdout is not None and process.stderr is not None  # noqa: S101 - opened as pipes
+                output: list[bytes] = []
+                listener = threading.Thread(target=lambda: output.append(process.stderr.read()), daemon=True)  # type: ignore[union-attr]
+                listener.start()
+                while data := process.stdout.read(PIPE_BYTES):
+                    yield data
+                code = process.wait()
+                listener.join()
+                if code != 0:
+                    raise self.explain(code, b"".join(output).decode(errors="replace"), "dump")
+            finally:
+                process.kill()
+
+    def read_text(self, snapshot: str, name: str) -> str:
+        return b"".join(self.read(snapshot, name)).decode()
+
+    def open_upload(self, name: str, tags: Mapping[str, str], compress: bool) -> "subprocess.Popen[bytes]":
+        marks = [word for key, value in tags.items() for word in ("--tag", f"{key}={value}")]
+        how = ("--compression", "auto" if compress else "off")
+        arguments = ("backup", "--stdin", "--stdin-filename", name, "--host", HOST, "--json", "--force", *how, *marks)
+        return self._open(*arguments, stdin=subprocess.PIPE)
+
+    def _open(self, *arguments: str, stdin: int = subprocess.DEVNULL) -> "subprocess.Popen[bytes]":
+        command, pipe = self._command(arguments), subprocess.PIPE
+        try:
+            return subprocess.Popen(command, env=self._environment, stdin=stdin, stdout=pipe, stderr=pipe, pipesize=PIPE_BYTES)
+        except PermissionError:  # users who are not root may have less
+            return subprocess.Popen(command, env=self._environment, stdin=stdin, stdout=pipe, stderr=pipe)
+
+    def _command(self, arguments: Sequence[str]) -> list[str]:
+        no_cache = () if self._cache else ("--no-cache",)
+        return ["restic", "--retry-lock", LOCK_PATIENCE, *no_cache, *self._ssh(), *arguments]
+
+    def _ssh(self) -> list[str]:
+        if not self.location.startswith(SFTP):
+            return []
+        key, hosts = (self._password_file.with_name(name) for name in (SSH_KEY, SSH_KNOWN_HOSTS))
+        options = f"-i {key} -o IdentitiesOnly=yes -o UserKnownHostsFile={hosts} -o StrictHostKeyChecking=yes -o BatchMode=yes"
+        return ["--option", f"sftp.args={options} -o ConnectTimeout={REACH_SECONDS / 2:.0f}"]
+
+    def explain(self, code: int, output: str, doing: str) -> ToolkitError:
+        """The error to raise for a failure of restic."""
+        errors = "; ".join(_errors_in(output)) or f"code {code}"
+        if code == NO_REPOSITORY:
+            return NoRepository(f"there is no backup repository at {self.location} yet; `scripts/backup.py create` makes it")
+        if code == WRONG_PASSWORD:
+            return Unreachable(
+                f"the repository at {self.location} has another password than this stack; store the right one: "
+                "`scripts/backup.py secret password` (its value on stdin). Former passwords of the stack are kept, see "
+                "docs/guide/backup.md"
+            )
+        if code == LOCKED:
+            return Busy(
+                f"the repository at {self.location} is locked by another process: {errors}; try again when it has ended "
+                "(an abandoned lock is removed when it is 30 minutes old)"
+            )
+        if "no space left" in errors.lower():
+            cure = (
+                "a few megabytes there by other means"
+                if doing in ("forget", "prune")
+                else "some room, or prune: scripts/backup.py prune"
+            )
+            return Unreachable(f"the repository at {self.location} is full; free {cure}")
+        is_away = any(mark in errors.lower() for mark in AWAY)
+        if doing in ("check", "dump") and not is_away and any(mark in errors for mark in DAMAGE):
+            return CheckFailed(f"the repository at {self.location} is damaged: {errors}")
+        return Unreachable(f"restic {doing} failed on the repository at {self.location}: {errors}")
+
+
+class Upload:
+    """A new entry while its bytes are written. Nothing is stored without `finish`."""
+
+    def __init__(
+        self, repository: Repository, name: str, tags: Mapping[str, str], seconds: float | None = None, compress: bool = True
+    ) -> None:
+        self._repository = repository
+        self._seconds = seconds
+        self._process = repository.open_upload(name, tags, compress)
+        self._end = threading.Timer(seconds or 0, self._process.kill)
+        if seconds is not None:
+            self._end.start()
+        self._lines: dict[str, bytes] = {}
+        pipes = {"out": self._process.stdout, "err": self._process.stderr}
+        self._readers = [
+            threading.Thread(target=lambda n=n, p=p: self._lines.update({n: p.read() if p else b""}), daemon=True)
+            for n, p in pipes.items()
+        ]
+        for reader in self._readers:
+            reader.start()
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Write bytes. Raises a ToolkitError when restic has failed."""
+        try:
+            assert self._process.stdin is not None  # noqa: S101 - opened as a pipe
+            self._process.stdin.write(data)
+        except OSError:
+            raise self._failure() from None
+
+    def finish(self) -> str:
+        """End the entry; returns its id when everything is stored."""
+        try:
+            assert self._process.stdin is not None  # noqa: S101 - opened as a pipe
+            self._process.stdin.close()
+        except OSError:
+            raise self._failure() from None
+        if self._process.wait() != 0:
+            raise self._failure()
+        for reader in self._readers:
+            reader.join()
+        for line in reversed(self._lines["out"].splitlines()):
+            message = json.loads(line) if line.startswith(b"{") else {}
+            if message.get("message_type") == "summary":
+                return str(message["snapshot_id"])
+        raise ToolkitError("restic stored an entry without telling its id")
+
+    def _failure(self) -> ToolkitError:
+        code = self._process.wait()
+        for reader in self._readers:
+            reader.join()
+        if self._seconds is not None and code == -signal.SIGKILL:
+            return Unreachable(f"the repository at {self._repository.location} did not take an entry within {self._seconds:g} s")
+        output = (self._lines.get("err", b"") + b"\n" + self._lines.get("out", b"")).decode(errors="replace")
+        return self._repository.explain(code, output, "backup")
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        self._end.cancel()
+        # Killed before its input ends, so that restic does not store a part as if it was complete.
+        if self._process.poll() is None:
+            self._process.kill()
+            self._process.wait()
+        for reader in self._readers:
+            reader.join()
+
+
+def _errors_in(output: str) -> list[str]:
+    """The errors in restic's output, which may be lines of JSON."""
+    found = []
+    for line in output.splitlines():
+        text = line.strip()
+        if text.startswith("{"):
+            try:
+                message = json.loads(text)
+            except ValueError:
+                message = {}
+            if message.get("message_type") not in ("error", "exit_error"):
+                continue
+            text = str(message.get("message") or message.get("error", {}).get("message", ""))
+        if text and text not in found and not text.startswith(_CHATTER):
+            found.append(text)
+    return found[-6:]
+
+
+def parse_entry(entry: Mapping[str, Any]) -> RepositoryEntry:
+    """One entry of `restic snapshots --json`."""
+    head, _, rest = str(entry["time"]).partition(".")
+    digits = "".join(c for c in rest[:9] if c.isdigit())
+    zone = rest[len(digits) :] if rest else ""
+    moment = datetime.fromisoformat(f"{head}.{digits[:6].ljust(6, '0')}{zone}" if rest else head)
+    tags = dict(tag.split("=", 1) for tag in entry.get("tags") or () if "=" in tag)
+    return RepositoryEntry(str(entry["id"]), moment, tags)

@@ -1,0 +1,1 @@
+"""Restores and rehearsals, directed from the user's machine."""

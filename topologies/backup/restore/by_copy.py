@@ -1,0 +1,62 @@
+"""Restores a backup, or a moment of the archive, into a running stack of any shape, key by key.
+
+The stack is closed to applications from before the first change until its data was compared with the source's.
+"""
+
+from collections.abc import Callable, Sequence
+
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.restore.by_files import Report
+from topologies.backup.restore.compatibility import require_restorable
+from topologies.backup.restore.extract import extracted
+from topologies.backup.restore.prepare_nodes import close_for_backup, start_nodes
+from topologies.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
+from topologies.data.copy.copy_snapshots import CopyResult, Say, copy_into_stack, ignore
+from topologies.data.copy.stream import CopyProgress
+from topologies.data.scratch_content import Content
+from topologies.hosts.node_containers import Containers
+from topologies.monitoring.operations import noted
+from topologies.reshard.journal import discard_restored
+from topologies.servers.closed_for_restore import is_given_up
+from topologies.stack.inventory import Access
+from topologies.stack.restore_lock import restoring
+
+
+def restore_by_copy(
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, within_up: bool = False
+) -> CopyResult:
+    """Make the stack of `access` hold what the backup holds; raises what `copy_into_closed_stack` raises."""
+    require_restorable(manifest, access.inventory)
+
+    def say(text: str) -> None:
+        report({"event": "phase", "text": text})
+
+    say("reading the backup out of the repository")
+    with extracted(backups, manifest, manifest.shards, report, restoring=True) as contents:
+        return copy_into_closed_stack(access, contents, replace, manifest.id, say, within_up=within_up)
+
+
+def copy_into_closed_stack(
+    access: Access, contents: Sequence[Content], replace: bool, name: str, say: Say = ignore, watch: CopyProgress = ignore,
+    within_up: bool = False,
+) -> CopyResult:  # fmt: skip
+    """Copy `contents` into a stack while applications are locked out; `name` tells them apart from what else is restored.
+
+    `within_up`: `pulumi up` is what restores. Raises what `copy_into_stack` and `restoring` raise.
+    """
+    containers, nodes = Containers(access.inventory), access.inventory.data_nodes
+    with restoring(access.inventory.stack, within_up), noted(access.inventory, "restore"), telling_what_stays_closed(access, say):
+        unfinished = closed_purposes(access, start_nodes(access, containers))
+
+        # Nobody can have written to a stack that is still closed, so the data that it holds was given up at the first try.
+        given_up = replace or (bool(unfinished) and all(map(is_given_up, unfinished)))
+
+        def close(last_look: Callable[[], None]) -> None:
+            say("closing the stack to applications")
+            close_for_backup(access, containers, nodes, name, last_look)
+
+        result = copy_into_stack(access, contents, given_up, unfinished == {name}, watch, say, close)
+        discard_restored(access)
+        open_nodes(access, containers, nodes)
+    return result

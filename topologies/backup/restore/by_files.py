@@ -1,0 +1,293 @@
+"""Restores a backup into a running stack with the same shards, by exchanging the files of its nodes.
+
+Every file is fetched and checked beside the old one while the nodes still run. Then the nodes are closed to applications, killed
+(a clean stop would hand over or save), and started with the new files. They open when the data was compared with the backup's.
+A restore that is interrupted before the kill has changed nothing; later it leaves the nodes closed, each with its old data or the
+new. The same command then does everything again.
+"""
+
+import time
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
+from dataclasses import replace as replace_fields
+from functools import partial
+from typing import Any
+
+from topologies.backup.job.job_context import EXCHANGED
+from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.repository.catalogue import shard_file
+from topologies.backup.repository.manifest import Manifest, ShardRecord
+from topologies.backup.restore.compatibility import (
+    FilesDoNotFit,
+    assign_files,
+    engine_problem,
+    require_capacity,
+    require_no_data,
+)
+from topologies.backup.restore.digest_check import compare_with_stack
+from topologies.backup.restore.exchange_files import TARGETS, VOLUME_CAPABILITIES
+from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_backup, start_nodes
+from topologies.converge.closed_nodes import open_nodes, telling_what_stays_closed
+from topologies.converge.converge import reach_shape
+from topologies.converge.return_to_shards import return_spare_replicas
+from topologies.data.digest import Comparison
+from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined, UsageError
+from topologies.health.observation import ClusterView, Observation, observe
+from topologies.health.shards import live_shard_of, live_shards
+from topologies.hosts.node_containers import Containers
+from topologies.monitoring.operations import noted
+from topologies.reshard.journal import discard_restored
+from topologies.servers.capacity import Capacity, read_capacity
+from topologies.servers.closed_for_restore import is_given_up
+from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.replies import info_fields, text
+from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.restore_lock import restoring
+
+SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
+"""Far below the 380 MB/s that were measured: it only limits how long a load is waited for."""
+
+Report = Callable[[dict[str, Any]], None]
+
+
+@dataclass
+class FileRestoreResult:
+    """What a restore did, and when each step was done, in seconds since it began.
+
+    `comparison` is None when no digest was compared: the catalogue has none, applications were let in early, or `unproven` says
+    why the data could not be read.
+    """
+
+    backup: str
+    stack: str
+    files: Mapping[str, ShardRecord]
+    keys: dict[str, int] = field(default_factory=dict)
+    fetched_seconds: float = 0.0
+    loaded_seconds: float = 0.0
+    redundant_seconds: float = 0.0
+    verified_seconds: float = 0.0
+    open_seconds: float = 0.0
+    comparison: Comparison | None = None
+    unproven: str = ""
+
+    @property
+    def key_count(self) -> int:
+        return sum(self.keys.values())
+
+
+def restore_by_files(
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report = lambda _: None,
+    open_early: bool = False, shard: int | None = None, within_up: bool = False,
+) -> FileRestoreResult:  # fmt: skip
+    """Restore `manifest` (from the repository of `backups`) into the running stack of `access`; see the module.
+
+    With `shard`, only that shard of the stack is restored, and the others go on serving. With `open_early`, applications are let
+    in as soon as the primaries have loaded their files, and no digest is compared. `within_up`: `pulumi up` is what restores.
+    Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
+    backup does not fit or is damaged, and what `restoring` raises.
+    """
+    say = partial(_say, report)
+    if access.inventory.is_on_hosts:
+        raise FilesDoNotFit("the volumes of the nodes are on several machines")
+    with restoring(access.inventory.stack, within_up), noted(access.inventory, "restore"), telling_what_stays_closed(access, say):
+        return _restore(backups, access, manifest, replace, report, open_early, shard)
+
+
+def _restore(
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, open_early: bool, shard: int | None
+) -> FileRestoreResult:  # fmt: skip
+    began, say = time.monotonic(), partial(_say, report)
+    inventory, containers = access.inventory, Containers(access.inventory)
+    observation = start_nodes(access, containers)
+    files, nodes = _choose_files(manifest, observation, inventory, shard)
+    primaries = [node for node in nodes if node.name in files]
+    replicas = [node for node in nodes if node.name not in files]
+    require_capacity(manifest, files, _read_capacities(access, primaries))
+    given_up = replace or all(is_given_up(observation.of(node.name).closed_for) for node in nodes)
+    if not given_up:
+        require_no_data(observation, primaries)
+    result = FileRestoreResult(manifest.id, inventory.stack, files)
+
+    def stop_nodes() -> None:
+        result.fetched_seconds = time.monotonic() - began
+        close_for_backup(
+            access, containers, nodes, manifest.id, lambda: _require_unchanged(access, manifest, shard, files, given_up)
+        )
+        say("exchanging the files of the stopped nodes; if interrupted, run the same command again")
+        containers.kill(inventory.sentinels)
+        containers.kill(nodes)
+
+    def follow(event: dict[str, Any]) -> None:
+        if event.get("event") == EXCHANGED:
+            say("loading")
+            containers.start(primaries)
+        else:
+            report(event)
+
+    run_job(
+        _with_volumes(backups, access), "exchange", follow, stop_nodes,
+        wanted=[
+            {"node": name, "snapshot": one.snapshot, "file": shard_file(one.shard), "bytes": one.bytes, "sha256": one.sha256}
+            for name, one in files.items()
+        ],
+        aof=inventory.parameters["data"]["appendonly"] == "yes", emptied=[node.name for node in replicas], mark=manifest.id,
+    )  # fmt: skip
+    patience = ANSWER_SECONDS + max(one.bytes for one in files.values()) / SLOWEST_LOAD_BYTES_PER_SECOND
+    result.keys = _await_loaded(access, files, patience)
+    result.loaded_seconds = time.monotonic() - began
+    if open_early:
+        open_nodes(access, containers, primaries)
+        result.open_seconds = time.monotonic() - began
+    _await_serving(access, primaries, patience)
+    containers.start([*replicas, *inventory.sentinels])
+    if not open_early:
+        _verify(result, manifest, access, report)  # before functions of other shards are copied to the restored ones
+        result.verified_seconds = time.monotonic() - began
+    say("waiting for the replicas and sentinels")
+    with Fleet(access) as fleet:
+        _, observation = reach_shape(fleet, access, say)
+    if shard is None:
+        discard_restored(access)  # a primary may refuse writes until it has replicas, and until the sentinels know it
+    result.redundant_seconds = time.monotonic() - began
+    if shard is not None:  # while its replicas were down, the cluster may have given it one of another shard
+        nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, primaries[0].name).nodes]
+    open_nodes(access, containers, nodes)
+    if not open_early:
+        result.open_seconds = time.monotonic() - began
+    return_spare_replicas(access, observation, say)
+    return result
+
+
+def _say(report: Report, text: str) -> None:
+    report({"event": "phase", "text": text})
+
+
+# ---- before anything is changed ---------------------------------------------------------------------------------------------
+
+
+def _choose_files(
+    manifest: Manifest, observation: Observation, inventory: Inventory, shard: int | None
+) -> tuple[dict[str, ShardRecord], Collection[NodeEntry]]:
+    """The files by primary, and all nodes that are restored; of one shard those that it has now."""
+    if problem := engine_problem(manifest, inventory):
+        raise CheckFailed(f"{problem}. Nothing was changed")
+    if shard is None:
+        return assign_files(manifest, observation, inventory), inventory.data_nodes
+    shards = live_shards(observation, inventory)
+    if shard not in shards:
+        numbers = ", ".join(map(str, shards))
+        raise UsageError(f"stack {inventory.stack} has no shard {shard}; it has {numbers}")
+    names = shards[shard].nodes
+    try:
+        files = {name: one for name, one in assign_files(manifest, observation, inventory).items() if name in names}
+    except FilesDoNotFit as error:
+        raise CheckFailed(f"a single shard cannot be restored, because {error}. Nothing was changed") from None
+    if not files:
+        raise CheckFailed(f"shard {shard} of stack {inventory.stack} has no primary that serves slots. Nothing was changed")
+    return files, [node for node in inventory.data_nodes if node.name in names]
+
+
+def _read_capacities(access: Access, nodes: Collection[NodeEntry]) -> dict[str, Capacity]:
+    with Fleet(access, nodes) as fleet:
+        found = fleet.each(lambda link: read_capacity(link, access.inventory))
+    if failed := next((answer for answer in found.values() if isinstance(answer, ToolkitError)), None):
+        raise failed
+    return {name: answer for name, answer in found.items() if isinstance(answer, Capacity)}
+
+
+def _require_unchanged(
+    access: Access, manifest: Manifest, shard: int | None, files: Mapping[str, ShardRecord], given_up: bool
+) -> None:
+    """Look again at a stack that applications could use while the files were fetched.
+
+    Raises CheckFailed when they have written something, unless that is given up, or when another node was promoted, because only
+    the former primary has the files; FilesDoNotFit when slots have moved.
+    """
+    observation = observe(access)
+    present, _ = _choose_files(manifest, observation, access.inventory, shard)
+    if present != files:
+        new = ", ".join(sorted(present.keys() - files.keys()))
+        raise CheckFailed(f"{new} became primary while the files were fetched. Nothing was replaced; run the same command again")
+    if given_up:
+        return
+    try:
+        require_no_data(observation, map(access.inventory.node, files))
+    except HoldsData as error:
+        raise CheckFailed(f"{error}. It was written while the backup was fetched; nothing was replaced") from None
+
+
+def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
+    """The backups as a job sees them that works in the target's network, with the volumes of its data nodes."""
+    volumes = {f"{TARGETS}/{node.name}": node.volume for node in access.inventory.data_nodes}
+    return replace_fields(backups, access=access, volumes=volumes, capabilities=VOLUME_CAPABILITIES)
+
+
+# ---- after the files were exchanged -----------------------------------------------------------------------------------------
+
+
+def _await_loaded(access: Access, files: Mapping[str, ShardRecord], seconds: float) -> dict[str, int]:
+    """Wait until all primaries have loaded their files; returns how many keys each found.
+
+    Raises CheckFailed when one comes back as something else than a primary with data.
+    """
+    deadline = time.monotonic() + seconds
+    with Fleet(access, [access.inventory.node(name) for name in files]) as fleet:
+        while True:
+            answers = fleet.each(lambda link: info_fields(text(link.ask("INFO"))))
+            loaded = {name: one for name, one in answers.items() if not isinstance(one, ToolkitError) and one["loading"] == "0"}
+            if len(loaded) == len(files):
+                break
+            if time.monotonic() > deadline:
+                waiting = ", ".join(
+                    f"{name}: {one if isinstance(one, ToolkitError) else 'loading'}" for name, one in answers.items()
+                )
+                raise CheckFailed(f"after {seconds:.0f} s not all nodes have loaded their files ({waiting})")
+            time.sleep(POLL_SECONDS)
+    keys = {}
+    for name, fields in loaded.items():
+        if fields["role"] != "master":
+            raise CheckFailed(f"{name} came back as a replica; try the restore again")
+        keys[name] = int(fields["rdb_last_load_keys_loaded"]) + int(fields["rdb_last_load_keys_expired"])
+        if files[name].keys and not keys[name]:
+            raise CheckFailed(f"{name} has loaded no key, and the backup has about {files[name].keys:,}")
+    return keys
+
+
+def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: float) -> None:
+    """Wait until a cluster serves the slots of restored primaries. Before that, no script can read keys there.
+
+    And a replica that starts while others still take its primary for failed could be promoted, without any data.
+    """
+    cluster = access.inventory.cluster
+    seconds += 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # the others forgive a failure after two of these
+    deadline = time.monotonic() + seconds
+    while waiting := not_serving(observe(access), primaries):
+        if time.monotonic() > deadline:
+            raise CheckFailed(f"after {seconds:.0f} s the cluster does not accept {', '.join(waiting)}; see scripts/status.py")
+        time.sleep(POLL_SECONDS)
+
+
+def not_serving(observation: Observation, primaries: Collection[NodeEntry]) -> list[str]:
+    """Those of `primaries` that do not answer, or that a cluster takes for failed. Pure."""
+    views = [node.cluster for node in observation.nodes if node.cluster]
+
+    def is_accepted(view: ClusterView) -> bool:
+        lines = [line for other in views if (line := other.knows(view.my_id))]
+        return view.state_ok and not any(line.is_failing for line in lines)
+
+    states = [observation.of(node.name) for node in primaries]
+    return [one.name for one in states if not one.reachable or (one.cluster and not is_accepted(one.cluster))]
+
+
+def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, report: Report) -> None:
+    """Compare the data with the backup's digest. Raises CheckFailed when it is different.
+
+    Data that cannot be read to the end does not keep the stack closed: the files have the checksums of the catalogue.
+    """
+    report({"event": "phase", "text": "comparing digests" if manifest.digest else "the catalogue has no digest to compare with"})
+    try:
+        present = assign_files(manifest, observe(access), access.inventory)  # there may have been a failover
+        files = {name: shard for name, shard in present.items() if shard in result.files.values()}
+        result.comparison = compare_with_stack(manifest, access, files)
+    except (Undetermined, Refused) as error:
+        result.unproven = str(error)

@@ -1,0 +1,107 @@
+"""Whether a running stack can take a backup: file by file, key by key, or not at all. Pure."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps
+from topologies.errors import CheckFailed, HoldsData
+from topologies.health.observation import Observation
+from topologies.servers.capacity import Capacity
+from topologies.servers.replies import Slots, format_slots
+from topologies.stack.inventory import Inventory, NodeEntry, database_limit
+
+READS_RDB_OF: Mapping[str, Mapping[str, tuple[int, int] | None]] = {
+    "redis": {"redis": None},
+    "valkey": {"valkey": None, "redis": (7, 2)},
+}
+"""Engine of the target -> engines whose RDB files it reads, up to that version (None: its own)."""
+
+
+class FilesDoNotFit(CheckFailed):
+    """The stack cannot load the files of the backup as they are. Its keys can be copied one by one (restore_by_copy.py)."""
+
+
+def version_of(text: str) -> tuple[int, int]:
+    """Major and minor of a version."""
+    major, minor, *_ = (*text.split("."), "0", "0")
+    return int(major), int(minor)
+
+
+def reading_problem(source: tuple[str, str], target: tuple[str, str]) -> str | None:
+    """Why an engine of some version cannot read the data of another one, and what could; None when it can."""
+    (engine, version), (name, own) = source, target
+    if engine not in READS_RDB_OF[name]:
+        return f"{engine} {version}, which {name} {own} cannot read; use a stack of {engine}"
+    newest = READS_RDB_OF[name][engine] or version_of(own)
+    if version_of(version) > newest:
+        needed = ".".join(map(str, version_of(version)))
+        wanted = f"engine.version {needed} or later" if engine == name else f"{engine} {needed} or later"
+        return f"{engine} {version}, which is newer than what {name} {own} reads; give the target {wanted}"
+    return None
+
+
+def engine_problem(manifest: Manifest, inventory: Inventory) -> str | None:
+    """Why the target's engine cannot read the backup, or None."""
+    problem = reading_problem((manifest.engine, manifest.version), (inventory.engine.name, inventory.engine.version))
+    return f"the backup was made by {problem}" if problem else None
+
+
+def require_restorable(manifest: Manifest, inventory: Inventory) -> None:
+    """Raises CheckFailed when the backup is incomplete, or the target's engine cannot read it."""
+    if problem := "; ".join(gaps(manifest)) or engine_problem(manifest, inventory):
+        raise CheckFailed(f"{problem}. Nothing was changed")
+
+
+def serving_primaries(observation: Observation, inventory: Inventory) -> dict[str, Slots]:
+    """The primaries of a stack with the slots that they serve (none outside a cluster)."""
+    found = {}
+    for node in inventory.data_nodes:
+        state = observation.of(node.name)
+        if state.is_primary and (inventory.topology != "cluster" or (state.cluster and state.cluster.slots)):
+            found[node.name] = state.cluster.slots if state.cluster else ()
+    return found
+
+
+def assign_files(manifest: Manifest, observation: Observation, inventory: Inventory) -> dict[str, ShardRecord]:
+    """Which primary loads the file of which shard: the one that serves exactly its slots. Raises FilesDoNotFit."""
+    primaries = serving_primaries(observation, inventory)
+    clustered = manifest.topology == "cluster"
+    if clustered != (inventory.topology == "cluster") or len(primaries) != len(manifest.shards):
+        source, target = f"{len(manifest.shards)} ({manifest.topology})", f"{len(primaries)} ({inventory.topology})"
+        raise FilesDoNotFit(f"the number of shards in the backup is {source}, that of stack {inventory.stack} {target}")
+    if not clustered:
+        return {next(iter(primaries)): manifest.shards[0]}
+    by_slots = {slots: name for name, slots in primaries.items()}
+    if missing := [format_slots(shard.slots) for shard in manifest.shards if shard.slots not in by_slots]:
+        raise FilesDoNotFit(f"no node of stack {inventory.stack} serves exactly the slots {'; or '.join(missing)}")
+    return {by_slots[shard.slots]: shard for shard in manifest.shards}
+
+
+def require_capacity(manifest: Manifest, files: Mapping[str, ShardRecord], capacities: Mapping[str, Capacity]) -> None:
+    """Raises CheckFailed when the data is too large for its node, FilesDoNotFit when a server may refuse to load its file.
+
+    A server ends when its file has a key in a database that it does not have, or of a module that it does not know. Whether
+    there is one shows only when a server with enough databases loads the files, as `restore_by_copy` does.
+    """
+    databases = database_limit(manifest.topology, manifest.parameters)
+    for name, shard in files.items():
+        restarted = replace(capacities[name], backlog_bytes=0)  # its replication backlog is empty then
+        if problem := restarted.memory_problem(manifest.data_memory_bytes(shard)):
+            raise CheckFailed(f"{name} {problem}; raise memory.maxmemory of the target. Nothing was changed")
+        if capacities[name].databases < databases:
+            raise FilesDoNotFit(f"the backup can have keys in {databases} databases, {name} has {capacities[name].databases}")
+        if missing := sorted(set(manifest.modules) - capacities[name].modules):
+            raise FilesDoNotFit(f"{name} does not have the modules {', '.join(missing)} of the backup's servers")
+
+
+def require_no_data(observation: Observation, nodes: Iterable[NodeEntry]) -> None:
+    """Raises HoldsData when one of these primaries has keys or functions."""
+    servers = [info for node in nodes if (info := observation.of(node.name).info)]
+    keys, libraries = sum(one.keys for one in servers), sum(one.function_libraries for one in servers)
+    if keys or libraries:
+        parts = {f"{keys:,} keys": keys, f"functions ({libraries} libraries)": libraries}
+        held = " and ".join(text for text, count in parts.items() if count)
+        raise HoldsData(
+            f"stack {observation.stack} holds {held}, which a restore would replace; restore into another stack (--to), or give "
+            "them up with --replace"
+        )

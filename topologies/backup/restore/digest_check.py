@@ -1,0 +1,95 @@
+"""The digest of a backup: scratch servers load its snapshots and read it, the catalogue keeps it, and restores compare with it.
+
+It runs on the machine of the caller, because jobs cannot create containers. The shards are loaded one after the other, so it
+needs as much memory as the largest of them.
+"""
+
+import time
+from collections.abc import Callable, Mapping
+from functools import reduce
+from operator import add
+from typing import Any
+
+from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.repository.manifest import Manifest, ShardRecord
+from topologies.backup.restore.compatibility import engine_problem
+from topologies.backup.restore.extract import extracted
+from topologies.data.digest import Comparison, Digest, boundaries_from, compare, compare_until_certain, of_data
+from topologies.data.snapshot_digest import digest_snapshot
+from topologies.data.stack_digest import digest_stack
+from topologies.errors import CheckFailed, InvalidInput, Undetermined
+from topologies.plural import plural
+from topologies.stack.inventory import Access, Inventory
+from topologies.stack.lock import alone
+
+Report = Callable[[dict[str, Any]], None]
+
+
+def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Digest:
+    """Load every snapshot of a backup with servers of the stack's engine, and read the digest of its data.
+
+    It is written to the catalogue, or compared with the one there. Raises CheckFailed, and notes that in the catalogue, when a
+    snapshot cannot be loaded or its data is different. An engine that cannot read any such backup proves nothing: InvalidInput.
+    Waits while another process does the same for this stack.
+    """
+    if problem := engine_problem(manifest, inventory):
+        raise InvalidInput(f"the data of backup {manifest.id} was not compared: {problem}")
+    with alone(backups.stack, "digest", lambda text: report({"event": "phase", "text": text})):
+        return _verify_digest(backups, inventory.engine.image, manifest, report)
+
+
+def _verify_digest(backups: StackBackups, image: str, manifest: Manifest, report: Report) -> Digest:
+    known = of_data(manifest.digest) if manifest.digest else None
+    boundaries = known.boundaries_ms if known else boundaries_from(time.time_ns() // 1_000_000)
+    try:
+        shards = {str(one.shard): _digest(backups, image, manifest, one, boundaries, report) for one in manifest.shards}
+        found = reduce(add, shards.values())
+        comparison = compare(known, found) if known else None
+        if comparison and comparison.certain:
+            require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
+    except (InvalidInput, CheckFailed) as error:
+        _record(backups, manifest, "verification", "failed", {"reason": str(error)})
+        raise CheckFailed(f"backup {manifest.id} is damaged: {error}") from None
+    if comparison is None or not comparison.equal:  # a digest of an earlier release may have been read while keys expired
+        parts = {name: digest.to_data() for name, digest in shards.items()}
+        _record(backups, manifest, "digest", "passed", {**found.to_data(), "shards": parts})
+    return found
+
+
+def _digest(
+    backups: StackBackups, image: str, manifest: Manifest, shard: ShardRecord, boundaries: tuple[int, ...], report: Report
+) -> Digest:
+    report({"event": "phase", "text": f"shard {shard.shard}: loading it into a scratch server and reading its digest"})
+    with extracted(backups, manifest, [shard], report) as (content,):
+        return digest_snapshot(content, image, backups.stack, boundaries)
+
+
+def _record(backups: StackBackups, manifest: Manifest, kind: str, state: str, content: dict[str, Any]) -> None:
+    run_job(backups, "record", kind=kind, backup=manifest.id, state=state, content=content)
+
+
+def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str, ShardRecord]) -> Comparison | None:
+    """Compare the data of primaries with the digests of the shards that they have loaded; None without a digest in the catalogue.
+
+    Raises CheckFailed when they differ, Undetermined when the data changes all the time. Applications must be locked out.
+    """
+    if manifest.digest is None:
+        return None
+    known = reduce(add, (of_data(manifest.digest["shards"][str(shard.shard)]) for shard in targets.values()))
+    found = compare_until_certain(known, lambda: digest_stack(access, known.boundaries_ms, only=targets, gently=False).total)
+    require_equal(found, f"stack {access.inventory.stack} does not hold what backup {manifest.id} holds (these and it)")
+    return found
+
+
+def not_compared(keys: int, fields: int) -> str:
+    """The end of a verdict: what a comparison has left out, if anything."""
+    left_out = " and ".join(plural(count, noun) for noun, count in (("key", keys), ("hash field", fields)) if count)
+    return f" (not compared: {left_out} that may have expired)" if left_out else ""
+
+
+def require_equal(found: Comparison, sentence: str) -> None:
+    """Raises CheckFailed with `sentence` and the differences, Undetermined when the data changed all the time."""
+    if not found.equal and not found.certain:
+        raise Undetermined(f"{sentence}, but data changed while it was read: {'; '.join(found.differences)}")
+    if not found.equal:
+        raise CheckFailed(f"{sentence}: {'; '.join(found.differences)}")

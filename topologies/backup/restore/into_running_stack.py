@@ -1,0 +1,39 @@
+"""Restores a backup into a running stack: by exchanging files when the shards are the same, else key by key."""
+
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.restore.by_copy import restore_by_copy
+from topologies.backup.restore.by_files import FileRestoreResult, Report, restore_by_files
+from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
+from topologies.converge.closed_nodes import open_next_starts, open_nodes
+from topologies.data.copy.copy_snapshots import CopyResult
+from topologies.health.observation import observe
+from topologies.hosts.node_containers import Containers
+from topologies.stack.inventory import Access
+from topologies.stack.restore_lock import restoring
+
+
+def restore(
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, open_early: bool = False,
+    shard: int | None = None, within_up: bool = False,
+) -> FileRestoreResult | CopyResult:  # fmt: skip
+    """Restore a backup into the running stack of `access`; for the options and errors see `restore_by_files`."""
+    require_restorable(manifest, access.inventory)
+    try:
+        return restore_by_files(backups, access, manifest, replace, report, open_early, shard, within_up)
+    except FilesDoNotFit as error:
+        if shard is not None:
+            raise
+        report({"event": "phase", "text": f"{error}: copying every key to the shard where it belongs"})
+    return restore_by_copy(backups, access, manifest, replace, report, within_up)
+
+
+def abandon(access: Access) -> list[str]:
+    """Open nodes that an unfinished restore has closed, with the data that they hold now; returns their names."""
+    with restoring(access.inventory.stack):
+        containers, observation = Containers(access.inventory), observe(access)
+        closed = [access.inventory.node(node.name) for node in observation.closed_nodes]
+        open_nodes(access, containers, closed)
+        # An earlier release could leave nodes that were open, but closed from their next start.
+        open_next_starts(containers, [node for node in access.inventory.data_nodes if observation.of(node.name).reachable])
+    return [node.name for node in closed]

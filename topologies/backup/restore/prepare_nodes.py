@@ -1,0 +1,51 @@
+"""Gets the nodes of a running stack ready for other data: all of them run, and then they are closed to applications."""
+
+import time
+from collections.abc import Callable, Collection
+from contextlib import ExitStack
+
+from topologies.backup.restore.compatibility import serving_primaries
+from topologies.converge.closed_nodes import close_nodes, open_unchanged_nodes
+from topologies.errors import Unreachable
+from topologies.health.observation import Observation, observe
+from topologies.hosts.node_containers import Containers
+from topologies.reshard.journal import no_moves
+from topologies.stack.inventory import Access, NodeEntry
+
+ANSWER_SECONDS = 30.0
+POLL_SECONDS = 0.05
+
+
+def start_nodes(access: Access, containers: Containers) -> Observation:
+    """Start nodes that do not run, for example because an interrupted restore has stopped them, and look at the stack.
+
+    A node that is down could not be closed. Raises Unreachable when one does not answer, or there is no primary.
+    """
+    inventory = access.inventory
+    containers.start(inventory.data_nodes)
+    deadline = time.monotonic() + ANSWER_SECONDS
+    while True:
+        observation = observe(access)
+        states = [observation.of(node.name) for node in inventory.data_nodes]
+        waiting = [f"{one.name}: {one.problem or 'loading'}" for one in states if not one.reachable or one.loading]
+        if not waiting and serving_primaries(observation, inventory):
+            open_unchanged_nodes(access, containers, observation)
+            return observation
+        if time.monotonic() > deadline:
+            reason = "; ".join(waiting) or "it has no primary"
+            raise Unreachable(f"stack {inventory.stack} cannot take a backup now: {reason}. Nothing was changed")
+        time.sleep(POLL_SECONDS)
+
+
+def close_for_backup(
+    access: Access, containers: Containers, nodes: Collection[NodeEntry], backup: str, last_look: Callable[[], None]
+) -> None:
+    """Close nodes as `close_nodes` does; raises Busy while somebody moves slots. Closed nodes refuse that."""
+    with ExitStack() as lock:
+        lock.enter_context(no_moves(access))
+
+        def look() -> None:
+            lock.close()  # its key would count as data
+            last_look()
+
+        close_nodes(access, containers, nodes, backup, look)

@@ -1,0 +1,122 @@
+"""Rehearses a restore: into a temporary stack on a network of its own, which is used, measured and removed.
+
+It runs on the machine that has Pulumi.
+"""
+
+import secrets
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext
+from typing import Any
+
+import redis
+
+from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.repository.manifest import Manifest
+from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
+from topologies.backup.restore.digest_check import verify_digest
+from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined
+from topologies.hosts import owned_objects
+from topologies.hosts.docker_client import docker_client
+from topologies.monitoring.operations import noted
+from topologies.servers.application_client import application_client
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.inventory import Access
+from topologies.stack.lock import alone
+from topologies.temporary_stack import copied_spec, temporary_stack
+
+PURPOSE = "rehearsal"
+KEY_PURPOSE = "key rehearsal"
+ANY_STACK = "any"
+"""Whose key it is, only the opened key tells."""
+KEYS_TO_TRY = 200
+
+Report = Callable[[dict[str, Any]], None]
+
+
+@contextmanager
+def opened_with_key(key: str, passphrase: str) -> Iterator[StackBackups]:
+    """The backups that an exported key opens, with nothing else that this machine knows about them.
+
+    The repository's password and secrets are on a temporary volume meanwhile. Raises InvalidInput for a wrong passphrase.
+    """
+    client, volume = docker_client(LOCAL_HOST), f"redis-key-{secrets.token_hex(6)}"
+    owned_objects.remove_abandoned(client, KEY_PURPOSE, ANY_STACK)
+    client.volumes.create(volume, labels=owned_objects.labels(KEY_PURPOSE, ANY_STACK))
+    try:
+        without_repository = StackBackups(ANY_STACK, BackupSettings(), home=volume, uses_repository=False)
+        content = run_job(without_repository, "import", key=key, passphrase=passphrase, replace=False)
+        yield StackBackups(content["stack"], BackupSettings(repository=content["repository"], ca=content["ca"]), home=volume)
+    finally:
+        owned_objects.remove_own(client, KEY_PURPOSE, ANY_STACK)
+
+
+def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str, report: Report) -> dict[str, Any]:
+    """Restore `backup` into a temporary stack and use it; returns what was measured, after noting it in the catalogue.
+
+    The temporary stack is made from `spec`, as an inventory has it, or from the one in the backup. Raises CheckFailed when the
+    restore fails, or takes longer than `backup.objectives.rto_seconds`, Busy while another rehearsal of the stack runs.
+    """
+    manifest = Manifest.model_validate(run_job(backups, "show", backup=backup))
+
+    def say(text: str) -> None:
+        report({"event": "phase", "text": text})
+
+    began = time.monotonic()
+    try:
+        with (
+            alone(backups.stack, PURPOSE),
+            noted(backups.access.inventory, "rehearsal") if backups.access else nullcontext(),
+            temporary_stack(PURPOSE, backups.stack, copied_spec(spec or manifest.spec), say) as temporary,
+        ):
+            up_seconds = time.monotonic() - began
+            if manifest.digest is None:
+                verify_digest(backups, temporary.access.inventory, manifest, report)
+                manifest = Manifest.model_validate(run_job(backups, "show", backup=manifest.id))  # with the digest of each shard
+            done = restore_by_files(backups, temporary.access, manifest, False, report)
+            if done.unproven:
+                raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
+            _use_as_application(temporary.access)
+            outcome = _outcome(manifest, done, up_seconds)
+            limit = backups.settings.objectives.rto_seconds
+            if limit and outcome["rto_seconds"] > limit:
+                raise CheckFailed(f"it took {outcome['rto_seconds']:.1f} s, backup.objectives.rto_seconds is {limit:g}")
+    except Busy:  # another one is at work, which proves nothing about this backup
+        raise
+    except ToolkitError as error:
+        run_job(backups, "record", kind="rehearsal", backup=manifest.id, state="failed", content={"reason": str(error)})
+        raise CheckFailed(f"the rehearsal of backup {manifest.id} failed: {error}") from None
+    run_job(backups, "record", kind="rehearsal", backup=manifest.id, state="passed", content=outcome)
+    return outcome
+
+
+def _outcome(manifest: Manifest, done: FileRestoreResult, up_seconds: float) -> dict[str, Any]:
+    return {
+        "id": manifest.id,
+        "keys": done.key_count,
+        "digest_keys": done.comparison.compared if done.comparison else None,
+        "digest_left_out_keys": done.comparison.left_out if done.comparison else None,
+        "digest_left_out_fields": done.comparison.left_out_fields if done.comparison else None,
+        "up_seconds": round(up_seconds, 3),
+        "fetched_seconds": round(done.fetched_seconds, 3),
+        "loaded_seconds": round(done.loaded_seconds, 3),
+        "open_seconds": round(done.open_seconds, 3),
+        "rto_seconds": round(up_seconds + done.open_seconds, 3),
+    }
+
+
+def _use_as_application(access: Access) -> None:
+    """Write and read as an application does, on every shard; raises CheckFailed when something comes back otherwise."""
+    client: Any = application_client(access, decode_responses=True)
+    try:
+        for number in range(KEYS_TO_TRY):
+            key = f"rehearsal:{secrets.token_hex(8)}"
+            client.set(key, number, ex=60)
+            if client.get(key) != str(number):
+                raise CheckFailed(f"the restored stack answered {client.get(key)!r} for a key that was set to {number}")
+            client.delete(key)
+    except redis.RedisError as error:
+        raise CheckFailed(f"the restored stack does not serve applications: {error}") from None
+    finally:
+        client.close()

@@ -1,0 +1,89 @@
+"""`restore.py --shards N`: checks the number of shards of a running stack, or creates a cluster with that number."""
+
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from topologies.backup.job.run_job import StackBackups
+from topologies.backup.repository.manifest import Manifest
+from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, UsageError
+from topologies.hosts.docker_client import docker_client
+from topologies.paths import PROJECT_FOLDER
+from topologies.plan.nodes import LABEL_PREFIX
+from topologies.servers.capacity import Capacity
+from topologies.spec.checks import check
+from topologies.spec.fields.stack import Spec
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack import other_project, pulumi, stack_config
+from topologies.stack.inventory import Inventory
+from topologies.temporary_stack import NOT_COPIED
+
+
+def require_shards(inventory: Inventory, shards: int) -> None:
+    """Raises UsageError when a running stack has another number of shards."""
+    has = len(inventory.shards)
+    if has != shards:
+        count = "1 shard" if has == 1 else f"{has} shards"
+        raise UsageError(
+            f"stack {inventory.stack} has {count}, not {shards}; leave --shards out, name a new stack with --to, or change its "
+            f"spec first (pulumi config set shards {shards}). Nothing was changed"
+        )
+
+
+def is_new(stack: str) -> bool:
+    """Whether there is no stack of this name. Raises UsageError for one that has a spec and is not up."""
+    if other_project.is_meant():
+        if stack in pulumi.other_stacks():
+            return False
+        raise UsageError("the program of another project makes its stacks itself; declare the new one there, with restore_from")
+    if pulumi.exists(stack):
+        return False
+    if stack in stack_config.possible_stacks():
+        raise UsageError(
+            f"stack {stack} has a spec and is not up; set its shards there and bring it up (make up STACK={stack}), or use a "
+            "name that is free"
+        )
+    return True
+
+
+def spec_of(manifest: Manifest, backups: StackBackups, shards: int, stack: str) -> dict[str, Any]:
+    """The spec of a new cluster with the data of a backup, and otherwise like the backup's source.
+
+    Raises InvalidInput when there can be no such cluster, CheckFailed when the data does not fit into it.
+    """
+    kept = {name: value for name, value in manifest.spec.items() if name not in (*NOT_COPIED, "sentinel")}
+    source = {"stack": manifest.stack, "backup": manifest.id, "repository": backups.settings.repository}
+    spec = Spec.model_validate({**kept, "topology": "cluster", "shards": shards, "restore_from": source})
+    if problems := check(spec, stack).problems:
+        reasons = tuple(str(problem) for problem in problems)
+        raise InvalidInput(f"backup {manifest.id} cannot be restored into a cluster of {shards} shards:", reasons)
+    capacity = Capacity(1, spec.memory.maxmemory, spec.replication.backlog if spec.replica_count else 0)
+    if problem := capacity.memory_problem(sum(map(manifest.data_memory_bytes, manifest.shards)) / shards):
+        raise CheckFailed(f"each of {shards} shards {problem}; use more shards. Nothing was changed")
+    data: dict[str, Any] = spec.model_dump(mode="json", exclude_defaults=True)
+    return data
+
+
+def bring_up(stack: str, spec: Mapping[str, Any]) -> Path:
+    """Create a stack from `spec`; returns the file in which the spec is kept.
+
+    Raises UsageError when volumes of an earlier stack of this name exist, ToolkitError when `pulumi up` fails.
+    """
+    volumes = docker_client(LOCAL_HOST).api.volumes(filters={"label": f"{LABEL_PREFIX}.stack={stack}"})["Volumes"] or ()
+    if volumes:
+        raise UsageError(
+            f"volumes of an earlier stack {stack} are still there ({volumes[0]['Name']}, …); use a name that is free"
+        )
+    path = PROJECT_FOLDER / stack_config.GENERATED / f"{stack}.yaml"
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    path.write_text(yaml.safe_dump(dict(spec)))
+    settings = {"config": {f"{stack_config.PROJECT}:{stack_config.SPEC_KEY}": str(path)}}
+    (path.parent / stack_config.file_name(stack)).write_text(yaml.safe_dump(settings))
+    command = [sys.executable, str(PROJECT_FOLDER / "scripts" / "up.py"), "--stack", stack]
+    code = pulumi.run_visibly(["sh", "-c", 'exec "$@" >&2', "up", *command])  # standard output is for the result alone
+    if code != ExitCode.OK:
+        raise ToolkitError(f"stack {stack} is not up, see the messages above; `make up STACK={stack}` goes on")
+    return path

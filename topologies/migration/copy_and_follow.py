@@ -1,0 +1,263 @@
+"""Copies a running source into a stack and keeps it up to date, until the cut-over."""
+
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+
+from topologies.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
+from topologies.data.copy.copy_snapshots import FAILOVER_SECONDS, POLL_SECONDS, empty, require_empty, require_room
+from topologies.data.copy.target_shards import TargetMoved, TargetShards, connect, disconnect, find_targets
+from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
+from topologies.health.observation import observe
+from topologies.hosts.node_containers import Containers
+from topologies.migration.comparison import Compared
+from topologies.migration.mirror import Mirror, open_mirror
+from topologies.migration.obstacles import require_no_obstacle, require_same_time
+from topologies.migration.record import Record, read_record, refuse_during_return, write_record
+from topologies.migration.relay import (
+    MIRROR,
+    TO_STACK,
+    Relay,
+    ReplicationRefused,
+    find_relays,
+    forget_everything,
+    relay_image,
+    start_relays,
+)
+from topologies.migration.release import release_source
+from topologies.migration.source import Source
+from topologies.migration.source_flows import Flows, Report, Say, Status
+from topologies.migration.source_server import SourceConnection
+from topologies.migration.stream_commands import StartAgain
+from topologies.migration.target import stack_as_source, stack_as_target
+from topologies.servers.capacity import read_capacity
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.replies import data_memory_bytes, info_fields, text
+from topologies.stack.inventory import Access
+from topologies.stack.lock import MIGRATION, alone
+
+MOST_BEGINNINGS = 3
+
+
+def copy_source(
+    source: Source, access: Access, replace: bool = False, again: bool = False, say: Say = print, report: Report = lambda _: None
+) -> tuple[Status, Compared]:
+    """Copy a source into a stack, pass on its changes, and compare both. Call `cut_over` afterwards.
+
+    Goes on where an earlier run stopped, unless `again`. Raises HoldsData when the stack has data and `replace` is False, and
+    CheckFailed when it cannot hold the data of the source, or differs from it after the copy.
+    """
+    stack = access.inventory.stack
+    with alone(stack, MIGRATION), telling_what_stays_closed(access, say):
+        if (record := read_record(stack)) and record.state == "moved":
+            raise CheckFailed(has_taken_over(record, stack))
+        refuse_during_return(record, stack)
+        if record and _is_from(record, source) and record.source.login != source.login:
+            write_record(stack, record.with_login(source.login))  # the password was changed
+        release_source(stack)
+        _require_movable(source, access, say)
+        for beginning in range(1, MOST_BEGINNINGS + 1):
+            with ExitStack() as resources:
+                try:
+                    flows = _begin(source, access, replace, again or beginning > 1, say, report)
+                    resources.callback(flows.close)
+                    flows.copy()
+                    compared = flows.compare()
+                    require_limits(access, say)
+                    if flows.mirror:
+                        flows.mirror.settle()  # raises when it could not follow the source until now
+                    return flows.status("in sync"), compared
+                except (StartAgain, TargetMoved) as error:
+                    if beginning == MOST_BEGINNINGS:
+                        raise
+                    say(f"starting again: {error}")
+    raise AssertionError
+
+
+@contextmanager
+def resumed(record: Record, access: Access, say: Say, report: Report) -> Iterator[Flows]:
+    """The flows that `copy_source` has brought in sync. Raises CheckFailed when they cannot go on."""
+    again = f"copy everything again with `scripts/migrate.py run --to {access.inventory.stack}`"
+    flows = _left(record.source, access, say, report)
+    if flows is None:
+        raise CheckFailed(f"what an earlier run has copied is not complete any more: {again}")
+    try:
+        if not flows.open():
+            raise CheckFailed(f"nothing was copied yet: {again}")
+        require_limits(access, say, flows.source_bytes())
+        flows.copy()
+        yield flows
+    except StartAgain as error:
+        raise CheckFailed(f"{error}: {again}") from None
+    finally:
+        flows.close()
+
+
+def foresee_stack_problems(source: Source, access: Access) -> Iterator[str]:
+    """Why `run` would refuse a stack as it is now."""
+    stack = access.inventory.stack
+    if (record := read_record(stack)) and record.state == "moved":
+        yield has_taken_over(record, stack)
+        return
+    try:
+        shards = find_targets(access)
+        _require_other_servers(source, access, shards)
+        require_same_time(source, stack_as_source(access))
+        if not _is_closed_for(access, source):
+            require_empty(access, shards)
+    except ToolkitError as error:
+        yield str(error)
+
+
+def _require_movable(source: Source, access: Access, say: Say) -> None:
+    """Everything that can be checked before the source is read. `plan` foresees the same (obstacles.py)."""
+    _require_other_servers(source, access, _present_targets(access, say))
+    require_same_time(source, stack_as_source(access))
+    require_no_obstacle(source, access.inventory.engine.name, access.inventory.engine.version)
+
+
+def _require_other_servers(source: Source, access: Access, shards: TargetShards) -> None:
+    """Raises UsageError when the source is the stack itself, under whatever address: it would be emptied."""
+    targets = connect(access, shards)
+    try:
+        own = {target.info("server").get("run_id") for target in targets.values()}
+    finally:
+        disconnect(targets)
+    for server in source.primaries:
+        with SourceConnection(server, source.login) as connection:
+            if connection.info("server").get("run_id", "") in own:
+                raise UsageError(f"{server} is a server of stack {access.inventory.stack} itself; name another stack with --to")
+
+
+def has_taken_over(record: Record, stack: str) -> str:
+    return (
+        f"stack {stack} has taken over from {record.source.primaries[0]} already: end that with `scripts/migrate.py confirm --to "
+        f"{stack}`, or return with `scripts/migrate.py back --to {stack}`. If the stack has lost its data since then, "
+        f"`scripts/migrate.py abandon --to {stack}` lets applications write to the source again"
+    )
+
+
+def _begin(source: Source, access: Access, replace: bool, again: bool, say: Say, report: Report) -> Flows:
+    """Open the flows that an earlier run has left, or new ones."""
+    if not again and (flows := _left(source, access, say, report)):
+        try:
+            if flows.open():
+                write_record(access.inventory.stack, Record(source, is_mirrored=bool(flows.mirror)))  # its replicas may be others
+                say("going on where an earlier run stopped")
+                return flows
+        except StartAgain as error:
+            say(f"starting again: {error}")
+        flows.close()
+    stack = access.inventory.stack
+    has_begun = _is_closed_for(access, source)
+    may_empty = replace or has_begun
+    if not may_empty:
+        require_empty(access, _present_targets(access, say))
+    relays, mirror = _connect(source, access, say, report)
+    require_room(access, _present_targets(access, say), [relay.server for relay in relays])
+    say(f"closing stack {stack} to applications, and emptying it")
+
+    def last_look() -> None:
+        """Applications could write until now."""
+        if not may_empty:
+            require_empty(access, _present_targets(access, say))
+
+    try:
+        close_nodes(access, Containers(access.inventory), access.inventory.data_nodes, source.name, last_look)
+    except BaseException:
+        if not has_begun:
+            forget_everything(stack)
+        raise
+    empty(access, _present_targets(access, say))
+    flows = Flows(relays, stack_as_target(access), say, report, mirror)
+    flows.open()
+    return flows
+
+
+def require_limits(access: Access, say: Say, coming_bytes: int = 0) -> None:
+    """Raises CheckFailed when a copy takes more memory than its servers have once they are open: the source may have grown.
+
+    `coming_bytes` is what all of them will hold together when they have caught up.
+    """
+    primaries = _present_targets(access, say).primaries
+
+    def find_problem(link: Link) -> str | None:
+        data_bytes = data_memory_bytes(info_fields(text(link.ask("INFO", "memory"))))
+        return read_capacity(link, access.inventory).memory_problem(max(data_bytes, coming_bytes / len(primaries)))
+
+    with Fleet(access, [access.inventory.node(name) for name in primaries]) as fleet:
+        problems = fleet.each(find_problem)
+    for name, problem in problems.items():
+        if isinstance(problem, ToolkitError):
+            raise problem
+        if problem:
+            raise CheckFailed(f"{name} {problem}: raise memory.maxmemory, run `make up`, and then the same command again")
+
+
+def _present_targets(access: Access, say: Say) -> TargetShards:
+    """The primaries of the stack; waits while a failover lasts."""
+    deadline, said = time.monotonic() + FAILOVER_SECONDS, False
+    while True:
+        try:
+            return find_targets(access)
+        except Unreachable as error:
+            if time.monotonic() > deadline:
+                raise
+            if not said:
+                say(f"going on when that is over: {error}")
+            said = True
+            time.sleep(POLL_SECONDS)
+
+
+def _connect(source: Source, access: Access, say: Say, report: Report) -> tuple[list[Relay], Mirror | None]:
+    """Relays that have the data of the source, through a mirror where it accepts no replica."""
+    stack, image = access.inventory.stack, relay_image(source, access.inventory.engine)
+    forget_everything(stack)
+
+    def connect(feed: Source, is_mirrored: bool) -> list[Relay]:
+        relays = start_relays(stack, TO_STACK, image, feed)
+        write_record(stack, Record(source, is_mirrored=is_mirrored))
+        _await_copies(relays, report)
+        return relays
+
+    say("connecting to the source as a replica")
+    try:
+        return connect(source, is_mirrored=False), None
+    except ReplicationRefused as error:
+        say(f"{error}\nreading its keys instead, and each one again when the source reports that it has changed")
+    mirror = open_mirror(stack, image, source)
+    mirror.await_complete(lambda keys: report(Status("reading the keys of the source", keys=keys)))
+    return connect(mirror.source, is_mirrored=True), mirror
+
+
+def _left(source: Source, access: Access, say: Say, report: Report) -> Flows | None:
+    """What an earlier run from the same servers has left, if all of it still runs and nobody else has written to the stack."""
+    stack = access.inventory.stack
+    record, relays = read_record(stack), find_relays(stack, TO_STACK)
+    if record is None or record.state != "copying" or not _is_from(record, source):
+        return None
+    if len(relays) != (1 if record.is_mirrored else len(source.primaries)) or not _is_closed_for(access, source):
+        return None
+    if record.is_mirrored and not find_relays(stack, MIRROR):
+        return None
+    try:
+        _await_copies(relays, report)
+    except CheckFailed:  # for example because the password was changed; new relays say it again when it is not that
+        return None
+    # A new mirror process writes every key again, more than a relay keeps: the flows follow meanwhile.
+    mirror = open_mirror(stack, relay_image(source, access.inventory.engine), source) if record.is_mirrored else None
+    return Flows(relays, stack_as_target(access), say, report, mirror)
+
+
+def _is_from(record: Record, source: Source) -> bool:
+    return {*record.source.primaries} == {*source.primaries}
+
+
+def _await_copies(relays: Sequence[Relay], report: Report) -> None:
+    for relay in relays:
+        relay.await_copy(lambda received, expected: report(Status("receiving the data of the source", received, expected)))
+
+
+def _is_closed_for(access: Access, source: Source) -> bool:
+    """Whether only this migration has written to the stack since it was empty."""
+    return closed_purposes(access, observe(access)) == {source.name}

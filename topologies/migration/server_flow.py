@@ -1,0 +1,380 @@
+"""Brings the keys of one server of the source, and every later change, to the target, in the order in which they happened.
+
+The relay of that server tells at which offset of the stream of changes it had read a key. The key is written exactly there: after
+the changes before that offset, which it has already, and before those that follow. So keys are copied while they change, and a
+change is neither lost nor made twice.
+"""
+
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Set
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import asdict, dataclass, replace
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+from topologies.backup.restore.compatibility import reading_problem, version_of
+from topologies.data.copy.snapshot_requirements import read_libraries, server_fields
+from topologies.data.copy.stream import PACK
+from topologies.data.copy.target_shards import TargetShards
+from topologies.data.scratch_server import ScratchConnection
+from topologies.errors import CheckFailed, Unreachable
+from topologies.migration.relay import FREEZE_MS, Position, Relay, position
+from topologies.migration.shard_writer import Note, ShardWriter, note_names, oldest
+from topologies.migration.source import engine_in
+from topologies.migration.stream_commands import EXPIRIES, FLUSHES, Key, Router, StartAgain, is_change, key_positions
+from topologies.migration.target import Target
+from topologies.servers.node_connections import Refused
+from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap, packed
+from topologies.servers.replies import info_fields, keys_by_database
+from topologies.stack.inventory import database_limit
+
+AS_COMMANDS = (Path(__file__).parent / "pack_as_commands.lua").read_bytes()
+FIRST_WITH_FUNCTIONS = (7, 0)
+COMMIT_BYTES = 1 << 20
+"""More changes are written before others are read."""
+SCAN_COUNT = 10_000
+PACK_BYTES = 8 << 20
+WHOLE = 1 << 40
+"""Neither relay nor target has clients that would wait: they work in large steps, and every key is copied as a whole."""
+STALE_KEYS = 2000
+"""Stale keys that are copied at the same time."""
+NOTE_SECONDS = 1.0
+"""How often each primary of the target notes how far it is, also when there is nothing for it."""
+IDLE_SECONDS = 0.005
+"""A short wait makes larger transactions, which cost both sides less."""
+SILENCE_SECONDS = 30.0
+"""Longest wait for changes that the relay has already."""
+NEVER_EXPIRES, CLOCK_ERROR_MS = -1, 2000
+"""Reply of PTTL; and how much the clocks of source and target may differ."""
+
+
+@dataclass
+class FlowProgress:
+    """What a flow has done. `keys` and `size` count what was copied, `total` all keys at the beginning."""
+
+    total: int = 0
+    keys: int = 0
+    size: int = 0
+    changes: int = 0
+    lag: int = 0
+    """Bytes of changes that the relay had and the target had not, when somebody last asked."""
+    repeated: int = 0
+    """Keys that were copied again, because a change of theirs could not be passed on as it was."""
+
+
+class Flow:
+    """The way from one relay to all primaries of the target. One thread at a time may use it."""
+
+    def __init__(self, relay: Relay, target: Target, is_only: bool) -> None:
+        self.relay, self.progress = relay, FlowProgress()
+        self.openings = 0
+        """How often it was opened. What was compared before does not count any more."""
+        self._target, self._is_only = target, is_only
+        self._resources = ExitStack()
+        self._noted_at = 0.0
+
+    # ---- begin and end --------------------------------------------------------------------------------------------------
+
+    def open(self, shards: TargetShards) -> bool:
+        """Connect, and go on where the target is; returns False when nothing was copied yet.
+
+        Raises StartAgain when that is not possible any more.
+        """
+        self.close()
+        self.openings += 1
+        self._shards = shards
+        self._control = self.relay.connect()
+        self._resources.callback(self._control.close)
+        self._control.ask("CLIENT", "UNPAUSE")
+        inventory = self._target.access.inventory
+        engine, self._databases = inventory.engine, database_limit(inventory.topology, inventory.parameters)
+        is_readable = not reading_problem(engine_in(server_fields(self._control)), (engine.name, engine.version))
+        self._pack = PACK if is_readable else AS_COMMANDS
+        names = note_names(shards, self.relay.number)
+        self._writers = {name: ShardWriter(self._target, name, names[name]) for name in shards.primaries}
+        for writer in self._writers.values():
+            self._resources.callback(writer.close)
+            if self._target.is_stack:
+                writer.ensure_ours()
+        self._router = Router(shards, key_positions(self._control.ask("COMMAND")), self._ask_keys)
+        notes = {name: note for name, writer in self._writers.items() if (note := writer.read_note())}
+        if notes and len(notes) < len(self._writers):
+            raise StartAgain("the target is incomplete")
+        self._note = oldest(notes) if notes else self._first_note()
+        try:
+            self._stream = ReplicationStream(
+                self.relay.address, self.relay.password, self._note.replication_id, self._note.offset
+            )
+        except StreamGap as error:
+            raise StartAgain(str(error)) from None
+        self._resources.callback(self._stream.close)
+        self._router.database = self._note.database
+        for name, writer in self._writers.items():
+            writer.noted_offset = notes[name].offset if notes else 0
+            self._router.stale |= writer.read_stale()
+        self._router.is_copied = self._note.copying is None
+        self.progress.total = sum(self._keys_by_database().values())
+        if not notes:
+            self._commit(everywhere=True)
+        return bool(notes)
+
+    def close(self) -> None:
+        self._resources.close()
+
+    def _first_note(self) -> Note:
+        now = self.position()
+        return Note(now.replication_id, now.offset, now.database)
+
+    # ---- the copy -------------------------------------------------------------------------------------------------------
+
+    def copy(self) -> None:
+        """Copy all keys that were not copied yet."""
+        self._synchronise_functions()
+        while self._note.copying is not None:
+            self._note = self._copy_step(self._note.copying, self._note.cursor)
+            self._commit(everywhere=True)
+        self._router.is_copied = True
+
+    def _copy_step(self, database: int, cursor: str) -> Note:
+        """Copy what one step of SCAN finds; returns the note with the next one."""
+        self._control.send("SELECT", database)
+        self._control.send("SCAN", cursor, "COUNT", SCAN_COUNT)
+        self._control.receive()
+        following, found = self._control.receive()
+        keys = [(database, key) for key in found if (database, key) not in self._router.stale]
+        self._bring(keys)
+        self.progress.keys += len(keys)
+        copying: int | None = database
+        if following == b"0":
+            copying = next((number for number in self._keys_by_database() if number > database), None)
+        return replace(self._note, step=self._note.step + 1, copying=copying, cursor=following.decode())
+
+    def _bring(self, keys: Iterable[Key], again: bool = False) -> None:
+        """Copy keys as the relay has them at some offset, which the stream then has reached; those copied `again` may be gone."""
+        groups: dict[tuple[int, str], list[bytes]] = defaultdict(list)
+        for database, key in keys:
+            groups[database, self._router.shard_of(key)].append(key)
+        while groups:
+            database = next(iter(groups))[0]
+            self._require_database(database)
+            pending = {shard: names for (other, shard), names in groups.items() if other == database}
+            self._control.ask("SELECT", database)
+            packs = [("EVAL_RO", self._pack, 0, PACK_BYTES, WHOLE, *names) for names in pending.values()]
+            at, replies = position(self._control, *packs)
+            self._advance(at.offset)
+            self._commit()
+            for (shard, names), (commands, count, handled, _) in zip(pending.items(), replies, strict=True):
+                writer, done = self._writers[shard], names[:handled]
+                if again:
+                    writer.copy(database, b"".join(packed("DEL", name) for name in done), len(done))
+                    writer.add_fresh((database, name) for name in done)
+                    self._router.stale -= {(database, name) for name in done}
+                if count:
+                    writer.copy(database, commands, count)
+                    self.progress.size += len(commands)
+                del groups[database, shard]
+                if rest := names[handled:]:
+                    groups[database, shard] = rest
+
+    def _keys_by_database(self) -> dict[int, int]:
+        return keys_by_database(info_fields(bytes(self._control.ask("INFO", "keyspace")).decode()))
+
+    # ---- changes --------------------------------------------------------------------------------------------------------
+
+    def follow(self, wait: bool = True) -> None:
+        """Pass on the changes that have come, and copy stale keys. With `wait`, lets a few more come first."""
+        if wait:
+            time.sleep(IDLE_SECONDS)
+        until = time.monotonic() + IDLE_SECONDS
+        while (left := until - time.monotonic()) > 0 and (found := self._stream.next(left)) is not None:
+            self._take(*found)
+        if self._router.stale:
+            chosen = list(islice(self._router.stale, STALE_KEYS))
+            self._bring(chosen, again=True)
+            self.progress.repeated += len(chosen)
+        self._commit()
+
+    def reach(self, offset: int, seconds: float = SILENCE_SECONDS) -> None:
+        """Pass on every change up to an offset of the source, and leave no key stale."""
+        deadline = time.monotonic() + seconds
+        while self._stream.offset < offset or self._router.stale or not self._confirm():
+            self.follow(wait=False)
+            if time.monotonic() > deadline:
+                raise Unreachable(f"the changes of the source up to {offset:,} have not arrived within {seconds:g} s")
+
+    def _confirm(self) -> bool:
+        """Wait for all answers of the target; returns False when keys are stale then."""
+        self._commit(everywhere=True)
+        for writer in self._writers.values():
+            self._router.mark_stale(writer.finish())
+        return not self._router.stale
+
+    @property
+    def stale(self) -> int:
+        return len(self._router.stale)
+
+    def lag_bytes(self) -> int:
+        """How much the target is behind the relay."""
+        self.progress.lag = max(0, self.position().offset - self._stream.offset)
+        return self.progress.lag
+
+    def position(self) -> Position:
+        """Where the relay is."""
+        return position(self._control)[0]
+
+    def _advance(self, offset: int) -> None:
+        """Take the changes up to an offset, which the relay has reached already."""
+        while self._stream.offset < offset:
+            found = self._stream.next(SILENCE_SECONDS)
+            if found is None:
+                raise Unreachable("the relay does not send its changes")
+            self._take(*found)
+            if self._size() > COMMIT_BYTES and self._stream.offset < offset:
+                self._commit()
+        if self._stream.offset != offset:
+            raise StartAgain("the stream of changes and the relay disagree about their position")
+
+    def _take(self, command: Command, wire: bytes) -> None:
+        name = command[0].upper()
+        self.progress.changes += 1
+        if name == b"SELECT":
+            self._require_database(int(command[1]))
+        if name == b"SWAPDB":
+            self._require_database(max(int(command[1]), int(command[2])))
+        if name == b"FUNCTION":
+            self._synchronise_functions()
+            return
+        if name in FLUSHES and not self._is_only:
+            raise StartAgain("a server of the source was emptied")
+        for shard, commands in self._router.route(command, wire):
+            writer = self._writers[shard]
+            if self._stream.offset > writer.noted_offset:
+                writer.add(self._router.database, commands)
+
+    def _require_database(self, number: int) -> None:
+        """A server that refuses SELECT would write the commands after it to another database."""
+        if number >= self._databases:
+            raise StartAgain(f"the source has begun to use database {number}")
+
+    def _size(self) -> int:
+        return sum(writer.size for writer in self._writers.values())
+
+    def _ask_keys(self, command: Command) -> list[bytes]:
+        try:
+            return list(self._control.ask("COMMAND", "GETKEYS", *command))
+        except Refused as error:
+            raise CheckFailed(f"the source sent {command[0].decode(errors='replace')}, whose keys are unknown: {error}") from None
+
+    def _synchronise_functions(self) -> None:
+        """Function libraries belong to every shard, and are replaced as a whole."""
+        if version_of(self._target.access.inventory.engine.version) < FIRST_WITH_FUNCTIONS:
+            return
+        commands = [
+            packed("FUNCTION", "FLUSH"), *(packed("FUNCTION", "LOAD", code) for _, code, _ in read_libraries(self._control))
+        ]  # fmt: skip
+        for writer in self._writers.values():
+            writer.copy(0, b"".join(commands), len(commands))
+
+    def _commit(self, everywhere: bool = False) -> None:
+        """Write what was collected; now and then, or `everywhere`, also how far shards are for which there was nothing."""
+        now = time.monotonic()
+        everywhere = everywhere or now - self._noted_at > NOTE_SECONDS
+        self._noted_at = now if everywhere else self._noted_at
+        reached = Position(self._stream.replication_id, self._stream.offset, self._router.database)
+        self._note = replace(self._note, **asdict(reached))
+        stale: dict[str, list[Key]] = defaultdict(list)
+        for key in self._router.newly_stale:
+            stale[self._router.shard_of(key[1])].append(key)
+        self._router.newly_stale = []
+        for name, writer in self._writers.items():
+            writer.add_stale(stale[name])
+            if (writer.size or everywhere) and self._stream.offset >= writer.noted_offset:
+                self._router.mark_stale(writer.commit(self._note))
+        self._stream.acknowledge()
+
+    # ---- comparing ------------------------------------------------------------------------------------------------------
+
+    def changed_keys(self) -> set[Key]:
+        """The keys that were written since this was asked last."""
+        found, self._router.changed = self._router.changed, set()
+        return found
+
+    @property
+    def shards(self) -> tuple[str, ...]:
+        return self._shards.primaries
+
+    def shard_of(self, key: bytes) -> str:
+        return self._shards.node_of(key)
+
+    def writer(self, shard: str) -> ShardWriter:
+        return self._writers[shard]
+
+    @property
+    def control(self) -> ScratchConnection:
+        """The connection to the relay."""
+        return self._control
+
+    def ask_relay(self, *command: Any) -> Any:
+        return self._control.ask(*command)
+
+    def acknowledge(self) -> None:
+        self._stream.acknowledge()
+
+    @contextmanager
+    def standing_still(self) -> Iterator[None]:
+        """Stop the relay, which goes on receiving, and bring the target to the same point. The source notices nothing."""
+        self._control.ask("CLIENT", "PAUSE", FREEZE_MS, "WRITE")
+        try:
+            self.reach(self.position().offset)
+            yield
+        finally:
+            with suppress(Unreachable):
+                self._control.ask("CLIENT", "UNPAUSE")
+
+    @property
+    def is_copied(self) -> bool:
+        return self._note.copying is None
+
+    @property
+    def changed(self) -> Set[Key]:
+        """The keys that were written since `changed_keys`."""
+        return self._router.changed
+
+    def copy_again(self, keys: Set[Key]) -> None:
+        """Copy keys that have changed in the relay without a command of the source."""
+        self._router.changed |= keys
+        self._router.mark_stale(keys)
+        self.reach(self._stream.offset)
+
+    def is_written(self, offset: int) -> bool:
+        """Whether applications have written since `reach`, up to an offset of the source; then it must be closed."""
+        while self._stream.offset < offset:
+            found = self._stream.next(SILENCE_SECONDS)
+            if found is None:
+                raise Unreachable("the relay does not send its changes")
+            if is_change(found[0]) and not self._has_expired(found[0]):
+                return True
+            self._take(*found)
+        return False
+
+    def _has_expired(self, command: Command) -> bool:
+        """Whether a command removes only keys or fields that the target, which has not got it yet, expires about now."""
+        name = command[0].upper()
+        if name not in EXPIRIES:
+            return False
+        if name == b"HDEL":
+            left = self._ask_target("HPTTL", command[1], "FIELDS", len(command) - 2, *command[2:])
+        else:
+            left = [self._ask_target("PTTL", key) for key in command[1:]]
+        return left is not None and all(ms != NEVER_EXPIRES and ms <= CLOCK_ERROR_MS for ms in left)
+
+    def _ask_target(self, name: str, key: bytes, *arguments: Any) -> Any:
+        """Ask about a key in the database of the stream; None when the target does not know the command."""
+        writer = self._writers[self.shard_of(key)]
+        writer.ask("SELECT", self._router.database)
+        try:
+            return writer.ask(name, key, *arguments)
+        except Refused:
+            return None

@@ -1,0 +1,304 @@
+"""All flows of a migration side by side: they copy, follow and compare, and go on after a failure of a server."""
+
+import math
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import TypeVar
+
+from topologies.data.copy.snapshot_requirements import server_fields
+from topologies.data.copy.target_shards import TargetShards
+from topologies.data.digest import Comparison
+from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.migration.comparison import Compared, compare_everything, compare_keys
+from topologies.migration.mirror import Mirror
+from topologies.migration.relay import Relay
+from topologies.migration.server_flow import Flow
+from topologies.migration.shard_writer import ShardWriter, note_names
+from topologies.migration.source import Source
+from topologies.migration.source_check import SourceCheck
+from topologies.migration.stream_commands import StartAgain
+from topologies.migration.surplus import count_surplus, remove_surplus
+from topologies.migration.target import Target
+from topologies.servers.replies import data_memory_bytes
+
+T = TypeVar("T")
+
+PATIENCE_SECONDS = 120.0
+"""How long nothing may move, for example while a failover or a broken network lasts."""
+RETRY_SECONDS, REPORT_SECONDS = 0.5, 0.1
+SMALL_LAG_BYTES = 1 << 18
+FEW_KEYS = 2000
+"""So many keys are compared in a few hundredths of a second."""
+WORTHWHILE = 0.8
+"""Another round before writes pause has to leave at most this part of the keys, or of the changes, for the pause."""
+MOST_COMPARISONS = 8
+MOST_DIFFERENCES = 3
+
+
+@dataclass(frozen=True)
+class Status:
+    """How far a migration is, for people who watch it. `received` and `expected` are bytes that relays get at the beginning."""
+
+    phase: str
+    received: int = 0
+    expected: int = 0
+    keys: int = 0
+    total: int = 0
+    size: int = 0
+    changes: int = 0
+    lag: int = 0
+    stale: int = 0
+
+
+Report = Callable[[Status], None]
+Say = Callable[[str], None]
+
+
+class Flows:
+    """The flows from all relays into a target that applications do not use meanwhile."""
+
+    def __init__(self, relays: Sequence[Relay], target: Target, say: Say, report: Report, mirror: Mirror | None = None) -> None:
+        self.target, self.mirror = target, mirror
+        self.flows = [Flow(relay, target, len(relays) == 1) for relay in relays]
+        self._say, self._report = say, report
+        self._shards: TargetShards | None = None
+        self._checks: list[tuple[Flow, SourceCheck]] = []
+        self.compared = Compared()
+        self._openings: tuple[int, ...] | None = None
+        """How often each flow had been opened when everything was compared."""
+
+    @property
+    def shards(self) -> tuple[str, ...]:
+        """The primaries of the target."""
+        return self.flows[0].shards
+
+    def close(self) -> None:
+        for flow in self.flows:
+            flow.close()
+        if self.mirror:
+            self.mirror.close()
+
+    def open(self) -> bool:
+        """Connect everything; returns whether an earlier run has copied something that counts. Raises StartAgain."""
+        self._shards = self.target.find_shards()
+        begun = [flow.open(self._shards) for flow in self.flows]
+        if self.mirror and all(begun):
+            self.mirror.await_complete(lambda _: self.catch_up("reading the keys of the source"))
+        return all(begun)
+
+    def copy(self) -> None:
+        """Copy all keys that were not copied yet."""
+        self._each(lambda flow: flow.copy(), "copying keys")
+        self.catch_up()
+
+    def catch_up(self, phase: str = "passing on changes") -> None:
+        """Pass on changes until there is hardly anything left, and hardly less than before."""
+
+        def follow(flow: Flow) -> None:
+            before, lag = math.inf, math.inf
+            while flow.stale > FEW_KEYS or lag > SMALL_LAG_BYTES or 0 < lag < WORTHWHILE * before:
+                flow.follow(wait=False)
+                before, lag = lag, flow.lag_bytes()
+
+        self._each(follow, phase)
+
+    def reach(self, offsets: Sequence[int], seconds: float) -> None:
+        """Pass on everything up to these offsets of the source's primaries, without a second try."""
+        with ThreadPoolExecutor(len(self.flows), thread_name_prefix="flow") as pool:
+            list(pool.map(lambda flow, offset: flow.reach(offset, seconds), self.flows, offsets))
+
+    def compare(self, until_few: bool = False) -> Compared:
+        """Compare all data with the source's, and then the keys that changed meanwhile: `until_few` are left, or once.
+
+        Begins again when a server fails. Raises CheckFailed when something differs.
+        """
+        for _ in range(MOST_COMPARISONS):
+            try:
+                if not self.is_compared:
+                    self._say("comparing all keys with the source's")
+                    self._compare_everything()
+                self._compare_until(FEW_KEYS if until_few else None)
+                if self.is_compared:
+                    return self.compared
+            except Unreachable as error:
+                self._say(f"comparing again when that is over: {error}")
+                self.catch_up()
+        raise CheckFailed("servers failed again and again while their data was compared; run the same command again")
+
+    def _compare_everything(self) -> None:
+        with self.standing_still():
+            for flow in self.flows:
+                flow.changed_keys()
+            for _, check in self._checks:
+                check.find_suspects()
+            openings = self._now_open()
+            result = self._require_equal(compare_everything(self.flows, now_ms()))
+            self.compared, self._openings = Compared((result,)), openings
+
+    def _compare_until(self, few: int | None) -> None:
+        """Compare changed keys until there are `few`, or hardly fewer than before; without a number, once."""
+        last = math.inf
+        while True:
+            self.catch_up()
+            changed = sum(len(flow.changed) for flow in self.flows)
+            if few and (changed <= few or changed > WORTHWHILE * last):
+                return
+            last = changed
+            with self.standing_still():
+                for flow, check in self._checks:
+                    check.find_suspects(flow.changed)
+                self.compare_changed()
+            if not few:
+                return
+
+    def _now_open(self) -> tuple[int, ...]:
+        return tuple(flow.openings for flow in self.flows)
+
+    @property
+    def is_compared(self) -> bool:
+        """Whether everything was compared, apart from `compare_changed`, since the connections were opened."""
+        return self._openings == self._now_open()
+
+    def compare_changed(self) -> int:
+        """Compare the keys that changed since the last comparison; returns how many. Both sides must stand still."""
+        keys = [flow.changed_keys() for flow in self.flows]
+        result = self._require_equal(compare_keys(self.flows, keys, now_ms()))
+        self.compared = Compared((*self.compared.comparisons, result))
+        return result.compared
+
+    def check_against(self, source: Source) -> None:
+        """Let later comparisons also look for keys that the relays hold differently than the source (source_check.py)."""
+        if not self.mirror:  # it reads the source itself
+            pairs = zip(self.flows, source.primaries, strict=True)
+            self._checks = [(flow, SourceCheck(flow, server, source.login)) for flow, server in pairs]
+
+    def correct_relays(self) -> None:
+        """Copy those keys from the source, to which nobody may write."""
+        for _, check in self._checks:
+            check.correct()
+
+    def source_bytes(self) -> int:
+        """The memory that the data takes in all relays."""
+        return sum(data_memory_bytes(server_fields(flow.control)) for flow in self.flows)
+
+    def histories(self) -> list[str]:
+        """The replication id of the server that each relay follows."""
+        return [flow.position().replication_id for flow in self.flows]
+
+    def notice_writes(self, seconds: float, present_offsets: Callable[[], Sequence[int]]) -> bool:
+        """Whether applications have written since `reach`, or do so within some seconds."""
+        before = self.mirror.written if self.mirror else 0
+        time.sleep(seconds)
+        offsets = present_offsets()
+        if self.mirror:  # it writes keys again also when a part of them has expired
+            self.mirror.require_notifications()
+            return self.mirror.written > before
+        return any(flow.is_written(offset) for flow, offset in zip(self.flows, offsets, strict=True))
+
+    def remove_surplus(self) -> None:
+        """Delete keys that the source does not have, where the target was not empty at the beginning."""
+        with self.standing_still():
+            remove_surplus(self.flows)
+
+    def count_surplus(self) -> tuple[int, int]:
+        """How many keys only the target has, and how many it has."""
+        with self.standing_still():
+            return count_surplus(self.flows)
+
+    def remove_notes(self) -> None:
+        """Leave nothing on the target but the data. A migration cannot go on afterwards."""
+        for flow in self.flows:
+            for shard in flow.shards:
+                flow.writer(shard).remove_notes()
+
+    def status(self, phase: str) -> Status:
+        found = [flow.progress for flow in self.flows]
+        return Status(
+            phase,
+            keys=sum(one.keys for one in found),
+            total=sum(max(one.total, one.keys) for one in found),  # applications add keys meanwhile
+            size=sum(one.size for one in found),
+            changes=sum(one.changes for one in found),
+            lag=sum(one.lag for one in found),
+            stale=sum(flow.stale for flow in self.flows),
+        )
+
+    @contextmanager
+    def standing_still(self) -> Iterator[None]:
+        """Stop all relays, which go on receiving, and bring the target to the same point."""
+        with ExitStack() as stack:
+            for flow in self.flows:
+                stack.enter_context(flow.standing_still())
+            yield
+
+    def _require_equal(self, comparison: Comparison) -> Comparison:
+        if comparison.differences:
+            advice = "`scripts/migrate.py run` with --again" if self.target.is_stack else "the same command"
+            raise CheckFailed(
+                f"{self.target.name} does not hold what the source holds (the source's and its own): "
+                f"{'; '.join(comparison.differences[:MOST_DIFFERENCES])}. Applications stay where they are; {advice} copies "
+                "everything once more"
+            )
+        return comparison
+
+    def _each(self, do: Callable[[Flow], T], phase: str) -> list[T]:
+        """Do something with all flows side by side, and report how far they are."""
+        stop = threading.Event()
+        with ThreadPoolExecutor(len(self.flows), thread_name_prefix="flow") as pool:
+            jobs = [pool.submit(self._persistently, flow, do, stop) for flow in self.flows]
+            try:
+                while (state := wait(jobs, REPORT_SECONDS, FIRST_EXCEPTION)).not_done:
+                    self._report(self.status(phase))
+                    if any(job.exception() for job in state.done):
+                        break
+                return [job.result() for job in jobs]
+            finally:
+                stop.set()
+
+    def _persistently(self, flow: Flow, do: Callable[[Flow], T], stop: threading.Event) -> T:
+        """Do something with a flow; after a failure of a server, open it again and go on from where the target is then."""
+        moved, seen, said = time.monotonic(), (0, 0), ""
+        is_open = True
+        while True:
+            try:
+                if not is_open:
+                    self._shards = self.target.find_shards()
+                    flow.open(self._shards)
+                    if not flow.is_copied:
+                        flow.copy()
+                    is_open = True
+                return do(flow)
+            except StartAgain:
+                raise
+            except ToolkitError as error:
+                if not isinstance(error, Unreachable | CheckFailed) or (isinstance(error, CheckFailed) and is_open):
+                    raise
+                now = (flow.progress.keys, flow.progress.changes)
+                moved, seen = (time.monotonic(), now) if now != seen else (moved, seen)
+                if time.monotonic() - moved > PATIENCE_SECONDS or stop.is_set():
+                    raise
+                if str(error) != said:
+                    said = str(error)
+                    self._say(f"going on when that is over: {said}")
+                is_open = False
+                time.sleep(RETRY_SECONDS)
+
+
+def remove_notes(target: Target, sources: int) -> None:
+    """Remove what a migration from so many servers has noted on the target."""
+    shards = target.find_shards()
+    for number in range(1, sources + 1):
+        for shard, name in note_names(shards, number).items():
+            writer = ShardWriter(target, shard, name)
+            try:
+                writer.remove_notes()
+            finally:
+                writer.close()
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,392 @@
+"""Carries out a plan of slot moves, continues it after an interruption, or stops it.
+
+Every round looks at the live cluster, finishes what is half moved, and moves what is not in its place yet. So a failover, a
+killed process or slots that somebody moved by hand only mean another round.
+"""
+
+import time
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+
+from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
+from topologies.health.observation import look
+from topologies.health.parameters import REQUEST_LIMITS
+from topologies.health.problem_types import shorten
+from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.progress import Report
+from topologies.reshard import atomic_migration, large_keys
+from topologies.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch
+from topologies.reshard.journal import Journal, JournalEntry, timestamp
+from topologies.reshard.key_mover import KeyMover, Progress
+from topologies.reshard.method import Method, choose_method
+from topologies.reshard.proposal import Proposal
+from topologies.reshard.slot_contents import find_large_keys, slot_sizes
+from topologies.reshard.slot_plan import Move, moves_to, total
+from topologies.reshard.throttle import Limits
+from topologies.servers.node_connections import Fleet
+from topologies.servers.replies import pairs
+from topologies.servers.slot_keys import LargeKey, Size
+from topologies.stack.inventory import Access
+
+Watch = Callable[[Progress], None]
+
+FRUITLESS_ROUNDS = 4
+"""Rounds in a row in which nothing moved, before the mover gives up."""
+POLL_SECONDS = 0.1
+SETTLE_SECONDS = 20.0
+REPLICA_MIGRATION = "cluster-allow-replica-migration"
+"""With `yes`, a primary that gives its last slot away becomes a replica of the new owner and copies all of its data."""
+NODE_TIMEOUT = "cluster-node-timeout"
+
+
+@dataclass(frozen=True)
+class MoveResult:
+    """What a move did."""
+
+    slots: int
+    keys: int
+    bytes: int
+    seconds: float
+    longest_stall_seconds: float
+
+
+def carry_out(
+    access: Access, proposal: Proposal, limits: Limits | None = None, report: Report = print, watch: Watch = lambda _: None
+) -> MoveResult:
+    """Do what was proposed. Raises CheckFailed for a plan with problems, Busy while another process moves slots."""
+    if proposal.problems:
+        raise CheckFailed("\n".join(("this plan cannot be carried out:", *(f"  - {line}" for line in proposal.problems))))
+    placement = {slot: move.target for move in proposal.moves for slot in move.slots}
+    origin = {slot: proposal.owners[slot] for slot in placement}
+    with _running(access, limits, report, watch) as run:
+        other = run.lock(wait=False)
+        if other is not None:
+            raise CheckFailed(f"another move began in between, by {other.by}; run `resume` or `abort` first")
+        entry = JournalEntry(run.journal.holder, timestamp(), proposal.goal, placement, origin)
+        run.journal.write(entry)
+        return run.move(entry, placement, proposal)
+
+
+def resume(access: Access, limits: Limits | None = None, report: Report = print, watch: Watch = lambda _: None) -> MoveResult:
+    """Continue the move in the journal, wherever it was interrupted; without one, finish slots that are half moved."""
+    with _running(access, limits, report, watch) as run:
+        entry = run.lock(wait=True)
+        if entry is not None:
+            report(f"continuing the move that {entry.by} started at {entry.since}: {entry.goal}")
+        return run.move(entry, entry.placement if entry else {})
+
+
+def abort(
+    access: Access, back: bool = False, limits: Limits | None = None, report: Report = print, watch: Watch = lambda _: None
+) -> MoveResult:
+    """Stop a move: half-moved slots are finished, all others stay where they are; with `back`, all return to where they were.
+
+    A half-moved slot goes forward because its keys are on both sides: only that way are clients served all the time.
+    """
+    with _running(access, limits, report, watch) as run:
+        entry = run.lock(wait=True)
+        if entry is None:
+            report("no move is under way")
+        elif back:
+            report(f"moving slots back to where they were at {entry.since}")
+        cluster = run.observe()
+        method = choose_method(run.fleet, cluster)
+        if method != "keys":
+            atomic_migration.cancel(run.fleet, method, cluster.primaries)
+        return run.move(entry, entry.origin if entry and back else {})
+
+
+class _Run:
+    """One process that moves slots of one stack and holds the lock for it."""
+
+    def __init__(self, access: Access, fleet: Fleet, journal: Journal, limits: Limits, report: Report, watch: Watch) -> None:
+        self.fleet = fleet
+        self.journal = journal
+        self.has_lock = False
+        self.is_finished = False
+        self._access = access
+        self._limits = limits
+        self._report = report
+        self._watch = watch
+        self._moved_by_others: set[int] = set()
+        self._raised_epochs: set[str] = set()
+        self._unmarked: dict[int, str] = {}
+        self._followed_before: dict[str, str] = {}
+
+    def observe(self) -> ClusterSlots:
+        """The cluster now; remembers whom replicas followed, to find the successor of a primary that dies.
+
+        Raises Busy when it is closed for a restore.
+        """
+        inventory = self._access.inventory
+        found = cluster_slots(look(self.fleet, inventory), inventory)
+        found.observation.require_open("moving slots")
+        self._followed_before |= found.followed_now()
+        return replace(found, followed_before=dict(self._followed_before))
+
+    def lock(self, wait: bool) -> JournalEntry | None:
+        """Take the lock; returns the move that is in the journal. With `wait`, wait for a process that may have died."""
+        self.journal.start_at(self._settle().primaries)
+        state = self.journal.wait_for_lock(self._report) if wait else self.journal.lock()
+        self.has_lock = True
+        return state.entry
+
+    def move(self, entry: JournalEntry | None, placement: Mapping[int, str], proposal: Proposal | None = None) -> MoveResult:
+        """Do rounds until every slot of `placement` is in its place and none is half moved."""
+        began = time.monotonic()
+        sizes = proposal.sizes if proposal else None
+        large = proposal.large_keys if proposal else None
+        progress: Progress | None = None
+        fruitless = 0
+        while True:
+            cluster, method = self._prepare(proposal.method if proposal else None)
+            self._protect_successors(cluster, placement)
+            self._exclude_moved_by_others(cluster, entry)
+            half_moved, moves = self._remaining(cluster, placement)
+            remaining = [slot for move in (*half_moved, *moves) for slot in move.slots]
+            sizes = sizes or slot_sizes(self._access, cluster, remaining)
+            progress = progress or Progress(len(remaining), total((*half_moved, *moves), sizes))
+            progress.total_slots = progress.slots + len(remaining)
+            if not remaining:
+                self._finish(cluster, entry)
+                seconds = time.monotonic() - began
+                return MoveResult(progress.slots, progress.keys, progress.bytes, seconds, progress.longest_stall_seconds)
+            before = progress.slots
+            try:
+                entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
+                if half_moved or method == "keys":
+                    large = find_large_keys(self._access, cluster, remaining) if large is None else large
+                    now = half_moved or _without(moves, {key.slot for key in large}) or moves
+                    entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)
+                    self._move_by_keys(cluster, now, sizes, progress, bool(half_moved), node_timeout)
+                else:
+                    self._move_whole_slots(cluster, method, moves, sizes, progress)
+            except (CheckFailed, Busy):
+                raise
+            except ToolkitError as error:
+                fruitless = 0 if progress.slots > before else fruitless + 1
+                if fruitless >= FRUITLESS_ROUNDS:
+                    raise
+                self._report(f"interrupted: {error}; looking again")
+                time.sleep(fruitless)  # servers refuse writes for a moment, for example until their replicas have answered
+                self.journal.start_at(cluster.primaries)
+                large = None
+
+    # Before a round
+
+    def _prepare(self, method: Method | None) -> tuple[ClusterSlots, Method]:
+        """A cluster in which every slot is served and the servers themselves move nothing."""
+        cluster = self._settle()
+        chosen = method or choose_method(self.fleet, cluster)
+        if chosen == "keys":
+            return cluster, chosen
+        atomic_migration.wait_until_idle(self.fleet, chosen, cluster.primaries, self._keep_lock)
+        return self._settle(), chosen
+
+    def _settle(self) -> ClusterSlots:
+        """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
+        cluster = self._access.inventory.cluster
+        deadline = time.monotonic() + SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0)
+        while True:
+            found = self.observe()
+            self._remove_outdated_marks(found)
+            try:
+                require_all_slots(found)
+                if waiting := [name for name in found.primaries if not found.views[name].state_ok]:
+                    raise Unreachable(f"{', '.join(waiting)} do not serve clients: cluster_state:fail")
+                if waiting := [name for name in found.primaries if found.observation.of(name).unconfirmed]:
+                    raise Unreachable(f"{', '.join(waiting)} came back and take no writes yet")
+                return found
+            except (Unreachable, CheckFailed):
+                if time.monotonic() > deadline:
+                    raise
+            time.sleep(POLL_SECONDS)
+            if self.has_lock:
+                self._keep_lock()
+
+    def _remove_outdated_marks(self, cluster: ClusterSlots) -> None:
+        """Remove IMPORTING marks that name a source which was replaced; the slots stay half moved, and are marked again later.
+
+        A node ignores new owners of a slot that it imports. It keeps counting the slot to the old source, which is gone, and with
+        `cluster-require-full-coverage` it therefore refuses all clients, also this process when it needs the journal.
+        """
+        for name, slot in outdated_marks(cluster):
+            self._unmarked[slot] = name
+            self.fleet.links[name].ensure_ours()
+            self.fleet.links[name].ask("CLUSTER", "SETSLOT", slot, "STABLE")
+
+    def _remaining(self, cluster: ClusterSlots, placement: Mapping[int, str]) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
+        """Slots that are half moved, by their marks or by the journal, and slots that are not in their place yet."""
+        target_of = {slot: cluster.current_primary_for(move.target) for move in self.journal.half_moved for slot in move.slots}
+        target_of |= {slot: cluster.current_primary_for(name) for slot, name in self._unmarked.items()}
+        target_of |= {found.slot: cluster.current_primary_for(found.target) for found in cluster.half_moved}
+        half_moved = {
+            slot: target
+            for slot, target in target_of.items()
+            if cluster.owners[slot] != target and slot not in self._moved_by_others
+        }
+        # Forget what has ended, else a slot that moves back later would seem to be half moved again.
+        self._unmarked = {slot: name for slot, name in self._unmarked.items() if slot in half_moved}
+        if not half_moved and self.journal.half_moved:
+            self.journal.clear_half_moved()
+        excluded = half_moved.keys() | self._moved_by_others
+        wanted = {slot: cluster.current_primary_for(name) for slot, name in placement.items() if slot not in excluded}
+        return moves_to(cluster.owners, half_moved), moves_to(cluster.owners, wanted)
+
+    def _unplanned(self) -> JournalEntry:
+        """The journal entry for slots that somebody left half moved."""
+        return JournalEntry(self.journal.holder, timestamp(), "half-moved slots are finished", {}, {})
+
+    def _protect_successors(self, cluster: ClusterSlots, placement: Mapping[int, str]) -> None:
+        """A target that was replaced by its replica must not take its slots back, with old data, when it returns."""
+        targets = {*placement.values(), *(move.target for move in self.journal.half_moved)}
+        successors = {successor for name in targets if (successor := cluster.current_primary_for(name)) != name}
+        for successor in successors - self._raised_epochs:
+            other = next((name for name in cluster.primaries if name != successor), None)
+            if other is not None:
+                raise_epoch(self.fleet, successor, other)
+            self._raised_epochs.add(successor)
+
+    def _exclude_moved_by_others(self, cluster: ClusterSlots, entry: JournalEntry | None) -> None:
+        """Leave alone the slots of the plan that somebody else moves: two who move the same slot would undo each other's work."""
+        if entry is None or not entry.placement:
+            return
+        half_moved = {slot for move in self.journal.half_moved for slot in move.slots}
+        found = moved_by_others(cluster, entry, half_moved) - self._moved_by_others
+        if found:
+            owners = ", ".join(sorted({cluster.owners[slot] for slot in found}))
+            slots = shorten(found)
+            self._report(f"somebody else moves slots {slots}, now at {owners}; they are left alone")
+            self._moved_by_others |= found
+
+    # Parameters that are changed for the time of the move
+
+    def _keep_emptied_primaries(self, cluster: ClusterSlots, entry: JournalEntry, moves: Sequence[Move]) -> JournalEntry:
+        """Primaries that give their last slot away stay primaries, and keep their replicas, until the move is over."""
+        target_of = {slot: move.target for move in moves for slot in move.slots}
+        emptied = set(cluster.owners.values()) - {target_of.get(slot, owner) for slot, owner in cluster.owners.items()}
+        nodes = [name for primary in sorted(emptied) for name in (primary, *cluster.replicas_of(primary))]
+        return self._change_settings(entry, nodes, {REPLICA_MIGRATION: "no"})
+
+    def _allow_large_keys(
+        self, cluster: ClusterSlots, entry: JournalEntry, moves: Collection[Move], large: Collection[LargeKey]
+    ) -> tuple[JournalEntry, float]:
+        """Raise the node timeout while large keys move, so that their node is not taken for dead; returns it in seconds.
+
+        Raises CheckFailed for a key that would block its node for too long.
+        """
+        slots = {slot for move in moves for slot in move.slots}
+        moving = [key for key in large if key.slot in slots]
+        timeout = min(view.node_timeout_ms for view in cluster.views.values()) / 1000
+        if not moving:
+            return entry, timeout
+        if problems := large_keys.problems(moving):
+            raise CheckFailed("\n".join(("slots cannot be moved because of large keys:", *(f"  - {line}" for line in problems))))
+        needed = max(timeout, large_keys.needed_node_timeout(moving))
+        settings = REQUEST_LIMITS | ({NODE_TIMEOUT: str(round(needed * 1000))} if needed > timeout else {})
+        return self._change_settings(entry, list(cluster.views), settings), needed
+
+    def _change_settings(self, entry: JournalEntry, nodes: Sequence[str], settings: Mapping[str, str]) -> JournalEntry:
+        """Set parameters of nodes. The journal gets the old values first, so that any process can restore them."""
+        known = {(node, parameter) for node, parameter, _ in entry.settings}
+        changes = []
+        for name in nodes:
+            live = pairs(self.fleet.links[name].ask("CONFIG", "GET", *settings))
+            changes += [(name, parameter, str(value)) for parameter, value in live.items() if value != settings[parameter]]
+        if added := tuple(change for change in changes if change[:2] not in known):
+            entry = replace(entry, settings=(*entry.settings, *added))
+            self.journal.write(entry)
+        for name, parameter, _ in changes:
+            self.fleet.links[name].ensure_ours()
+            self.fleet.links[name].ask("CONFIG", "SET", parameter, settings[parameter])
+        return entry
+
+    def _restore_settings(self, entry: JournalEntry) -> None:
+        for name, parameter, value in entry.settings:
+            try:
+                self.fleet.links[name].ensure_ours()
+                self.fleet.links[name].ask("CONFIG", "SET", parameter, value)
+            except Unreachable as error:
+                self._report(f"{parameter} of {name} could not be set back to {value}: {error}; the next `up` does it")
+
+    # A round
+
+    def _move_by_keys(
+        self,
+        cluster: ClusterSlots,
+        moves: Sequence[Move],
+        sizes: Mapping[int, Size],
+        progress: Progress,
+        half_moved: bool,
+        node_timeout: float,
+    ) -> None:
+        """Raises the first failure of a thread, or KeyboardInterrupt, after every thread has finished its group."""
+        mover = KeyMover(self._access, cluster, self.journal, progress, self._limits, self._report, node_timeout)
+        threads = mover.start(moves, sizes, half_moved)
+        try:
+            while any(thread.is_alive() for thread in threads):
+                threads[0].join(POLL_SECONDS) if threads[0].is_alive() else time.sleep(POLL_SECONDS / 10)
+                self._keep_lock()
+                self._watch(progress)
+        finally:
+            mover.end()
+        self._watch(progress)
+        if mover.failures:
+            raise mover.failures[0]
+
+    def _move_whole_slots(
+        self, cluster: ClusterSlots, method: Method, moves: Sequence[Move], sizes: Mapping[int, Size], progress: Progress
+    ) -> None:
+        atomic_migration.migrate(self.fleet, method, cluster, moves, self._keep_lock)
+        size = total(moves, sizes)
+        progress.add(sum(len(move.slots) for move in moves), size.keys, size.bytes)
+        self._watch(progress)
+
+    def _keep_lock(self) -> None:
+        """Renew the lock. A failure to reach the journal does not lose it: the lease is longer than a failover takes to begin."""
+        try:
+            self.journal.keep_lock()
+        except Busy:
+            raise
+        except ToolkitError:
+            self.journal.start_at(self.observe().primaries)
+
+    # The end
+
+    def _finish(self, cluster: ClusterSlots, entry: JournalEntry | None) -> None:
+        """Remove stale marks and restore parameters; raises CheckFailed when somebody else moved slots of the plan."""
+        for name, slot in cluster.open_marks:
+            if slot not in self._moved_by_others:
+                self.fleet.links[name].ensure_ours()
+                self.fleet.links[name].ask("CLUSTER", "SETSLOT", slot, "STABLE")
+        if entry is not None:
+            self._restore_settings(entry)
+        self.is_finished = True
+        if self._moved_by_others:
+            raise CheckFailed(
+                f"slots {shorten(self._moved_by_others)} of stack {self._access.inventory.stack} were moved by "
+                "somebody else at the same time and left as they are; all others are in place. Plan again when nobody else moves "
+                "slots"
+            )
+
+
+def _without(moves: Sequence[Move], slots: Collection[int]) -> tuple[Move, ...]:
+    """The moves without some slots."""
+    left = (Move(move.source, move.target, tuple(slot for slot in move.slots if slot not in slots)) for move in moves)
+    return tuple(move for move in left if move.slots)
+
+
+@contextmanager
+def _running(access: Access, limits: Limits | None, report: Report, watch: Watch) -> Iterator[_Run]:
+    nodes = access.inventory.data_nodes
+    with Fleet(access, nodes) as fleet, Fleet(access, nodes) as journal_fleet:
+        run = _Run(access, fleet, Journal(journal_fleet, access.inventory), limits or Limits(), report, watch)
+        try:
+            yield run
+        finally:
+            if run.has_lock:
+                try:
+                    run.journal.unlock(delete=run.is_finished)
+                except ToolkitError as error:
+                    report(f"the lock could not be given back: {error}")

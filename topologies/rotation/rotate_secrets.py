@@ -1,0 +1,203 @@
+"""Carries a rotation out: one `pulumi up` for each phase, and the grace period between them.
+
+The phase is written into the stack's configuration before it takes effect. So whatever interrupts a rotation, it continues from
+there: with this command, or with any `pulumi up` for the phase that was interrupted.
+"""
+
+import json
+import time
+from collections.abc import Callable, Iterable, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+
+from topologies.errors import CheckFailed, UsageError
+from topologies.hosts.update_stack import update_stack
+from topologies.progress import Report
+from topologies.rotation.progress import deadlines
+from topologies.security.ca_folder import CA_KEY, ca_folder
+from topologies.security.rotation_phases import Rotation, Rotations, config_key, parse
+from topologies.servers.tls_handshake import PEM_END
+from topologies.spec.fields.stack import Spec
+from topologies.stack import pulumi
+from topologies.stack.inventory import Inventory, Login
+from topologies.stack.lock import ROTATION, UPDATE, alone, require_no_rival, require_none
+from topologies.stack.stack_config import PROJECT
+
+POLL_SECONDS = 1.0
+
+Begin = Callable[[Rotations, Inventory], Rotations]
+"""Adds new rotations to those in the configuration. Pure."""
+
+
+def read(stack: str) -> Rotations:
+    """The rotations in the configuration of a stack."""
+    values = json.loads(pulumi.query(["config", "--json"], stack))
+    return parse(values.get(_key(stack), {}).get("value"), stack)
+
+
+def _write(stack: str, rotations: Rotations) -> None:
+    """Keep them there; there is no secret in them."""
+    text = rotations.model_dump_json(exclude_defaults=True)
+    pulumi.query(["config", "set", "--plaintext", _key(stack), text], stack)
+
+
+def _key(stack: str) -> str:
+    return f"{PROJECT}:{config_key(stack)}"
+
+
+def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
+    """A new password for `users` (none: for everybody).
+
+    Users who have two valid passwords already get no third one: their rotation goes on. Raises UsageError for an unknown user.
+    """
+
+    def begin(rotations: Rotations, inventory: Inventory) -> Rotations:
+        known = tuple(inventory.users["data"])
+        if unknown := [user for user in users if user not in known]:
+            raise UsageError(f"stack {inventory.stack} has no user {unknown[0]!r}; its users are {', '.join(known)}")
+        begun = dict(rotations.passwords)
+        for user in users or known:
+            before, login = begun.get(user), inventory.logins.get(user, Login())
+            if before and before.generation < login.generation:  # another clone has rotated since
+                before = None
+            if before is None and login.also_valid:  # the configuration was lost
+                begun[user] = Rotation(generation=login.generation, grace_seconds=grace_seconds)
+            elif before is None or (before.phase == "done" and not login.also_valid):
+                latest = max(login.generation, before.generation if before else 1)
+                begun[user] = Rotation(generation=latest + 1, grace_seconds=grace_seconds)
+        return rotations.model_copy(update={"passwords": begun})
+
+    return begin
+
+
+def new_certificates(rotations: Rotations, inventory: Inventory) -> Rotations:
+    """Another certificate for each node, from the same authority. Raises UsageError when the toolkit does not issue them."""
+    folder = _require_certificates(inventory)
+    if folder and not (folder / CA_KEY).exists():
+        raise UsageError(
+            f"the certificates of stack {inventory.stack} were issued elsewhere; replace those in {folder}, then run `up`"
+        )
+    return rotations.model_copy(update={"certificates": Rotation(generation=int(time.time()), phase="done")})
+
+
+def new_authority(grace_seconds: float) -> Begin:
+    """Another certificate authority, which signs all certificates. Raises UsageError when `up` has not made the present one."""
+
+    def begin(rotations: Rotations, inventory: Inventory) -> Rotations:
+        if folder := _require_certificates(inventory):
+            raise UsageError(
+                f"the authority of stack {inventory.stack} is your own, in {folder}; "
+                "docs/guide/tls.md#change-the-authority says how to change it step by step"
+            )
+        goes_on = rotations.ca and (rotations.ca.phase != "done" or inventory.ca.count(PEM_END) > 1)
+        if goes_on:
+            return rotations
+        return rotations.model_copy(update={"ca": Rotation(generation=int(time.time()), grace_seconds=grace_seconds)})
+
+    return begin
+
+
+def _require_certificates(inventory: Inventory) -> Path | None:
+    """The folder of `tls.ca`, if any; raises UsageError without TLS."""
+    if not inventory.tls:
+        raise UsageError(f"stack {inventory.stack} has no certificates; `tls: preferred` in its spec makes some")
+    return ca_folder(Spec.model_validate(inventory.spec))
+
+
+def all_of(begins: Iterable[Begin]) -> Begin:
+    """Several rotations, which go through their phases together; with none, those in the configuration only continue."""
+
+    def begin(rotations: Rotations, inventory: Inventory) -> Rotations:
+        for one in begins:
+            rotations = one(rotations, inventory)
+        return rotations
+
+    return begin
+
+
+def rotate(stack: str, begin: Begin, report: Report, wait: bool = True) -> Rotations:
+    """Begin rotations and carry them out; returns them, unfinished only if not to `wait` for the end of a grace period.
+
+    Each step is reported when it has taken effect. A rotation that was interrupted is continued. Raises Busy while another one
+    runs or an update cannot, and whatever `pulumi up` raises; the same call then continues.
+    """
+    with alone(stack, ROTATION):
+        require_none(stack, UPDATE)  # before the configuration changes: the next `up` would begin the rotation unannounced
+        require_no_rival(stack, UPDATE)
+        rotations = read(stack)
+        begun = begin(rotations, pulumi.load_access(stack).inventory)
+        if begun != rotations:
+            _write(stack, begun)
+        return _continue(stack, rotations, begun, report, wait)
+
+
+def _continue(stack: str, before: Rotations, rotations: Rotations, report: Report, wait: bool) -> Rotations:
+    """Carry out the phase in the configuration, then each following one as soon as it is due."""
+    told: set[str] = set()
+    is_carried_out = rotations.waiting and _is_same_phase(before, rotations)
+    while True:
+        if not is_carried_out:
+            _carry_out(stack, rotations)
+            report(_describe(before, rotations))
+        now = datetime.now(UTC)
+        for deadline in deadlines(rotations, now):
+            if deadline not in told:
+                told.add(deadline)
+                report(deadline)
+        following = rotations.advanced(now)
+        if following != rotations:
+            _write(stack, following)
+            is_carried_out = _is_same_phase(rotations, following)
+            before, rotations = rotations, following
+        elif rotations.unfinished and wait:
+            is_carried_out = True
+            time.sleep(POLL_SECONDS)
+        else:
+            return rotations
+
+
+def _is_same_phase(one: Rotations, other: Rotations) -> bool:
+    """Whether an update does the same for both."""
+    return (one.for_passwords, one.for_certificates) == (other.for_passwords, other.for_certificates)
+
+
+def _carry_out(stack: str, rotations: Rotations) -> None:
+    """Update the stack; raises CheckFailed when its outputs do not show the phase afterwards."""
+    update_stack(pulumi.load_access(stack).inventory)
+    logins = pulumi.load_access(stack).inventory.logins
+    if behind := [user for user, one in rotations.passwords.items() if user in logins and _is_behind(logins[user], one)]:
+        raise CheckFailed(
+            f"`pulumi up` of stack {stack} succeeded, but did not change the passwords of {', '.join(behind)} as the rotation "
+            f"asks. Check that it runs this stack's program, then continue with `scripts/rotate.py --stack {stack} --if-due`"
+        )
+
+
+def _is_behind(login: Login, rotation: Rotation) -> bool:
+    if login.generation != rotation.generation:
+        return login.generation < rotation.generation
+    return rotation.phase == "done" and bool(login.also_valid)
+
+
+def _describe(before: Rotations, after: Rotations) -> str:
+    """What an update has done."""
+    users: dict[str, list[str]] = {}
+    for user, one in after.passwords.items():
+        if one.phase != "done" or before.passwords.get(user) != one:
+            users.setdefault(one.phase, []).append(user)
+    texts = {
+        "accept": "servers accept a new password of",
+        "use": "the new password is used by",
+        "done": "revoked the old password of",
+    }
+    lines = [f"{texts[phase]} {', '.join(names)}" for phase, names in users.items()]
+    if after.certificates != before.certificates:
+        lines.append("all nodes have new certificates")
+    if after.ca and (after.ca.phase != "done" or after.ca != before.ca):
+        lines.append(
+            {
+                "accept": "nodes trust a new certificate authority, too",
+                "use": "the new authority has issued the certificates of all nodes",
+                "done": "only the new authority is trusted",
+            }[after.ca.phase]
+        )
+    return "; ".join(lines) or "an interrupted rotation is finished"

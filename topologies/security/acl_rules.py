@@ -1,0 +1,72 @@
+"""What each user of a server may do, as Redis ACL rules.
+
+Everybody has a generated password; nobody can log in as `default`. The `users` of the spec come on top of those listed here.
+"""
+
+from collections.abc import Mapping
+
+from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
+from topologies.spec.fields.stack import Spec
+from topologies.spec.user_names import APPLICATION_USER
+
+ASK_CLUSTER = (
+    "+cluster|slots +cluster|shards +cluster|nodes +cluster|info +cluster|keyslot +cluster|countkeysinslot +cluster|myid"
+)
+ASK_SENTINEL = (
+    "+sentinel|masters +sentinel|master +sentinel|replicas +sentinel|slaves +sentinel|sentinels "
+    "+sentinel|get-master-addr-by-name +sentinel|ckquorum +sentinel|myid"
+)
+FRAMEWORKS = "+info +role +sort +sort_ro +keys +flushdb +client|list"
+"""Commands that Redis counts as dangerous and that ordinary frameworks send.
+
+FLUSHDB: Django, Rails, Laravel and others empty their cache with it. KEYS: `limits`, Spring and aiocache find their keys with it.
+CLIENT LIST: BullMQ and RQ count their workers with it. For a user who may delete every key, the first two are no additional risk.
+"""
+REPLICATION = "+psync +replconf +ping"
+SLOT_MIGRATION = "~* +@write +select +multi +exec +cluster|syncslots"
+"""Valkey 9.0 and later moves slots itself: a shard logs in to another one as `replication`, and needs these rights there."""
+NOT_TO_SENTINELS = f"-publish (+publish {channels_except(SENTINEL_CHANNEL)})"
+"""A selector that keeps PUBLISH off the sentinels' channel. The user's own `&*` stays, because PSUBSCRIBE needs it."""
+
+DATA_NODES: Mapping[str, str] = {
+    # Everything on keys, nothing that administers the server.
+    APPLICATION_USER: f"~* &* +@all -@admin -@dangerous {FRAMEWORKS} {ASK_CLUSTER}",
+    "admin": "~* &* +@all",
+    "replication": REPLICATION,
+    # The list of the Sentinel documentation.
+    "sentinel": "&* +multi +slaveof +ping +exec +subscribe +config|rewrite +role +publish +info "
+    "+client|setname +client|kill +script|kill",
+    # Not CONFIG GET: it shows masterauth, and who can log in as `replication` can copy all data.
+    "monitor": f"+@connection -@dangerous +info +role +slowlog|get +slowlog|len +latency|latest +latency|history "
+    f"+latency|histogram +memory|stats +dbsize +lastsave {ASK_CLUSTER}",
+    "backup": f"~* +@read +@connection -@dangerous +info +role +scan +psync +sync +replconf +bgsave +lastsave "
+    f"+client|pause +client|unpause {ASK_CLUSTER}",
+}
+SENTINELS: Mapping[str, str] = {
+    # +@connection alone would include CLIENT KILL and CLIENT PAUSE.
+    APPLICATION_USER: f"&* +@connection -@dangerous +ping +role +subscribe +psubscribe +unsubscribe +punsubscribe {ASK_SENTINEL}",
+    "admin": "~* &* +@all",
+    "sentinel": "&* +@connection -@dangerous +ping +info +role +publish +subscribe +sentinel|is-master-down-by-addr",
+    "monitor": f"+@connection -@dangerous +ping +info +role {ASK_SENTINEL}",
+}
+
+
+def data_node_rules(spec: Spec) -> dict[str, str]:
+    """Rules by user on data nodes."""
+    moves_slots = spec.topology == "cluster" and spec.engine.name == "valkey" and int(spec.engine.version.split(".")[0]) >= 9
+    own = {"replication": f"{REPLICATION} {SLOT_MIGRATION}"} if moves_slots else {}
+    if spec.topology == "sentinel":
+        own[APPLICATION_USER] = f"{DATA_NODES[APPLICATION_USER]} {NOT_TO_SENTINELS}"
+    return {**DATA_NODES, **own, **spec.users}
+
+
+def sentinel_rules(spec: Spec) -> dict[str, str]:
+    """Rules by user on sentinels; users of the spec may look up the primary there, as `app` does."""
+    if spec.topology != "sentinel":
+        return {}
+    return {**SENTINELS, **dict.fromkeys(spec.users, SENTINELS[APPLICATION_USER])}
+
+
+def user_names(spec: Spec) -> tuple[str, ...]:
+    """Everybody who needs a password."""
+    return tuple(data_node_rules(spec))

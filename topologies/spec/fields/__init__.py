@@ -1,0 +1,1 @@
+"""The fields of a spec and their defaults, one file for each section."""
