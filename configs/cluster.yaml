@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=spec.schema.json
 # Three shards that share the keys, each a primary and a replica that takes its place when it is down.
-# Every field is explained in docs/guide/spec.md; `scripts/plan.py configs/cluster.yaml` shows what this makes.
+# Every field is explained in docs/guide/spec.md; `redis-topologies plan configs/cluster.yaml` shows what this makes.
 topology: cluster
 shards: 3
 replicas: 1                   # of each shard
@@ -25,7 +25,7 @@ persistence:
 replication:
   backlog: 64mb
 
-# Objectives that drills check. The defaults are what topology and policies can promise; `scripts/plan.py` shows them.
+# Objectives that drills check. The defaults are what topology and policies can promise; `redis-topologies plan` shows them.
 # objectives:
 #   unavailable:
 #     crash: 12               # seconds; less than the formula for node_timeout_seconds is refused

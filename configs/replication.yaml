@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=spec.schema.json
 # One primary and two replicas for reading, without automatic failover: you decide when to switch over.
-# Every field is explained in docs/guide/spec.md; `scripts/plan.py configs/replication.yaml` shows what this makes.
+# Every field is explained in docs/guide/spec.md; `redis-topologies plan configs/replication.yaml` shows what this makes.
 topology: replication
 replicas: 2
 
@@ -20,7 +20,7 @@ persistence:
 replication:
   backlog: 64mb        # an outage of a replica of about a minute at 1 MB/s of writes ends without a full copy
 
-# Objectives that drills check. The defaults are what topology and policies can promise; `scripts/plan.py` shows them.
+# Objectives that drills check. The defaults are what topology and policies can promise; `redis-topologies plan` shows them.
 # objectives:
 #   unavailable:
 #     switchover: 1      # seconds; a limit for a crash is refused, because there is no automatic failover

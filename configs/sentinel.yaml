@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=spec.schema.json
 # One primary, two replicas, and three sentinels that put a replica in the place of a primary that is down.
-# Every field is explained in docs/guide/spec.md; `scripts/plan.py configs/sentinel.yaml` shows what this makes.
+# Every field is explained in docs/guide/spec.md; `redis-topologies plan configs/sentinel.yaml` shows what this makes.
 topology: sentinel
 replicas: 2
 
@@ -28,7 +28,7 @@ replication:
   min_replicas_to_write: 1    # a primary that is cut off stops acknowledging writes …
   max_lag_seconds: 5          # … after about this time, as the others are taking over
 
-# Objectives that drills check. The defaults are what topology and policies can promise; `scripts/plan.py` shows them.
+# Objectives that drills check. The defaults are what topology and policies can promise; `redis-topologies plan` shows them.
 # objectives:
 #   unavailable:
 #     crash: 7.5              # seconds; less than the formula for down_after_seconds is refused

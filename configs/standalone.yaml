@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=spec.schema.json
 # One server. A restart loses no acknowledged write, but nothing replaces the server while it is away.
-# Every field is explained in docs/guide/spec.md; `scripts/plan.py configs/standalone.yaml` shows what this makes.
+# Every field is explained in docs/guide/spec.md; `redis-topologies plan configs/standalone.yaml` shows what this makes.
 topology: standalone
 
 engine:
@@ -16,7 +16,7 @@ persistence:
   aof:
     fsync: everysec    # a crash of the machine costs up to 2 s of writes; `always` costs none, and speed
 
-# Objectives that drills check. The defaults are what topology and policies can promise; `scripts/plan.py` shows them.
+# Objectives that drills check. The defaults are what topology and policies can promise; `redis-topologies plan` shows them.
 # objectives:
 #   unavailable:
 #     restart: 3         # seconds until a server that died is back

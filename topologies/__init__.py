@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
 
 __version__ = "0.2.0"
+PROGRAM = "redis-topologies"
+"""The name of the command."""
 __all__ = ["Cluster", "Replication", "Sentinel", "Standalone"]
 
 

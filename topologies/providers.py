@@ -4,17 +4,13 @@ The state of every stack has references to these classes, so their names and thi
 the Pulumi program imports this module, too, and would load the Redis client for nothing.
 """
 
-import functools
 import importlib
 import json
 import threading
-from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
-
-from topologies.paths import IS_CHECKOUT
 
 if TYPE_CHECKING:
     from topologies.converge.leaving_nodes import Change
@@ -24,25 +20,6 @@ if TYPE_CHECKING:
 
 _not_in_state: dict[str, Any] = {}
 """Inputs that Pulumi does not keep, by a digest that it does; only while Pulumi runs."""
-
-
-P = ParamSpec("P")
-R = TypeVar("R")
-
-
-def with_own_commands(function: Callable[P, R]) -> Callable[P, R]:
-    """Has errors name the commands that the user has: an installed package brings neither make nor scripts/."""
-
-    @functools.wraps(function)
-    def call(*args: P.args, **options: P.kwargs) -> R:
-        if IS_CHECKOUT:
-            return function(*args, **options)
-        from topologies.package_commands import errors_with_package_commands  # noqa: PLC0415
-
-        with errors_with_package_commands():
-            return function(*args, **options)
-
-    return call
 
 
 class CredentialsProvider(ResourceProvider):
@@ -251,7 +228,6 @@ class PrimaryProvider(ResourceProvider):
         return UpdateResult(outs=_published(_olds["node"], _news))
 
 
-@with_own_commands
 def _published(before: str | None, props: dict[str, Any]) -> dict[str, Any]:
     from topologies.converge.hand_back import node_to_publish  # noqa: PLC0415
 
@@ -320,7 +296,6 @@ def _monitored(props: dict[str, Any]) -> dict[str, Any]:
     return props
 
 
-@with_own_commands
 def _restored(props: dict[str, Any]) -> str:
     from topologies.backup.restore.into_new_stack import restore_new_stack  # noqa: PLC0415
     from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
@@ -401,7 +376,6 @@ class GateProvider(ResourceProvider):
         is_due = _not_in_state.get(_news["revision"], {}).get("is_due", False)
         return DiffResult(changes=is_due or _olds.get("revision") != _news.get("revision"))
 
-    @with_own_commands
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         from topologies.converge.replacement_gate import await_turn  # noqa: PLC0415
         from topologies.errors import CheckFailed  # noqa: PLC0415
@@ -441,7 +415,6 @@ def _access(props: dict[str, Any]) -> "Access":
     return Access(inventory=Inventory.model_validate(props["inventory"]), credentials=Credentials.of(props["credentials"]))
 
 
-@with_own_commands
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     from topologies.converge.scaling import reshape  # noqa: PLC0415
     from topologies.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415

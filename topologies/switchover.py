@@ -70,7 +70,9 @@ def decide(inventory: Inventory, observation: Observation, shard: int | None, to
     members = [inventory.node(name) for name in found.nodes]
     if len(found.primaries) > 1:
         names = ", ".join(found.primaries)
-        raise CheckFailed(f"shard {shard} has several primaries ({names}); see `scripts/status.py --stack {inventory.stack}`")
+        raise CheckFailed(
+            f"shard {shard} has several primaries ({names}); see `redis-topologies status --stack {inventory.stack}`"
+        )
     old = inventory.node(found.primary) if found.primary else None
     if target is not None and target == old:
         raise UsageError(f"{target.name} is the primary of shard {shard} already")
@@ -82,7 +84,9 @@ def decide(inventory: Inventory, observation: Observation, shard: int | None, to
             raise CheckFailed(f"{target.name} cannot take over shard {shard}: {_unfit(observation.of(target.name), old)}")
         return Switch(shard, old, target, takeover, named=True)
     if not candidates:
-        raise CheckFailed(f"shard {shard} has no replica that could take over; run `scripts/status.py --stack {inventory.stack}`")
+        raise CheckFailed(
+            f"shard {shard} has no replica that could take over; run `redis-topologies status --stack {inventory.stack}`"
+        )
     return Switch(shard, old, max(candidates, key=lambda node: _offset(observation.of(node.name))), takeover)
 
 
@@ -148,7 +152,9 @@ def _await(condition: Callable[[], bool], seconds: float, what: str) -> None:
     deadline = time.monotonic() + seconds
     while not condition():
         if time.monotonic() >= deadline:
-            raise Undetermined(f"{what} did not come true within {seconds:g} s; look with scripts/status.py before trying again")
+            raise Undetermined(
+                f"{what} did not come true within {seconds:g} s; look with redis-topologies status before trying again"
+            )
         time.sleep(POLL_SECONDS)
 
 

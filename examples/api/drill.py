@@ -49,7 +49,9 @@ def connection_of(stack: str) -> dict[str, Any]:
     command = ["pulumi", "stack", "output", "connection", "--json", "--show-secrets", "--stack", stack, "--non-interactive"]
     answer = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
     if answer.returncode != 0:
-        raise Unreachable(f"stack {stack} is not up ({' '.join(answer.stderr.split())}); run `make up STACK={stack}`")
+        raise Unreachable(
+            f"stack {stack} is not up ({' '.join(answer.stderr.split())}); run `redis-topologies up --stack {stack}`"
+        )
     found: dict[str, Any] = json.loads(answer.stdout)
     return found
 
@@ -157,7 +159,7 @@ def table(stack: str, drill: str, found: list[Row]) -> Table:
 
 
 def main(
-    drill: Annotated[str, typer.Argument(metavar="DRILL", help="One of `scripts/drill.py list`.", show_default=False)],
+    drill: Annotated[str, typer.Argument(metavar="DRILL", help="One of `redis-topologies drill list`.", show_default=False)],
     stack: StackOption,
     rate: Annotated[float, typer.Option(min=1, max=300, help="Requests per second.")] = 50,
     report: Annotated[Path | None, typer.Option("--report", metavar="DIR", help="Default: reports/STACK-DRILL-http.")] = None,

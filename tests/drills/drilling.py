@@ -21,12 +21,12 @@ FAST: dict[str, dict[str, str]] = {
 
 
 def drill(stack: Stack, *arguments: str, seconds: float = DRILL_SECONDS) -> Result:
-    """`scripts/drill.py …` on a stack."""
+    """`redis-topologies drill …` on a stack."""
     return run([sys.executable, "scripts/drill.py", *arguments, "--stack", stack.name], stack.env, seconds)
 
 
 def run_drill(stack: Stack, name: str, report: Path, *arguments: str, seconds: float = DRILL_SECONDS) -> Result:
-    """`scripts/drill.py run NAME --json` on a stack."""
+    """`redis-topologies drill run NAME --json` on a stack."""
     return drill(stack, "run", name, "--report", str(report), "--json", *arguments, seconds=seconds)
 
 

@@ -128,7 +128,7 @@ def test_a_drill_that_does_not_fit_the_topology_is_refused_with_those_that_it_fi
 @pytest.mark.parametrize("command", [("run", "crash-primary"), ("run-all",), ("heal",)], ids=lambda words: words[0])
 def test_a_stack_that_does_not_exist_is_named(stack: Stack, command: tuple[str, ...]) -> None:
     nobody = replace(stack, name="t-nobody")
-    drill(nobody, *command).failed(ExitCode.UNREACHABLE).says("no stack t-nobody", "make up STACK=t-nobody")
+    drill(nobody, *command).failed(ExitCode.UNREACHABLE).says("no stack t-nobody", "redis-topologies up --stack t-nobody")
 
 
 def test_a_stack_whose_nodes_are_all_down_is_refused(stack: Stack, access: Access, tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 import json
 import shlex
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -11,11 +10,8 @@ from docker.models.containers import Container
 
 from tests.live.harness import Result, engine, run
 from topologies.health.observation import observe
-from topologies.package_commands import PROGRAM
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
-
-AS_INSTALLED = f"import sys; sys.argv[0] = '{PROGRAM}'; from topologies.commands.main import main; main()"
 
 
 @dataclass(frozen=True)
@@ -27,9 +23,8 @@ class Subject:
     status: str
 
     def type(self, line: str) -> Result:
-        """Run a command line as a message names it. `make up` without its first step, which installs the toolchain."""
-        first, *rest = shlex.split(line.replace("make up STACK=", "scripts/up.py --stack "))
-        return run([sys.executable, *(["-c", AS_INSTALLED] if first == PROGRAM else [first]), *rest], self.env)
+        """Run a command line as a message names it."""
+        return run(shlex.split(line), self.env)
 
     def verdict(self) -> dict[str, Any]:
         result = self.type(f"{self.status} --json")

@@ -153,7 +153,7 @@ def engine() -> docker.DockerClient:
 
 @functools.cache
 def build_image(name: str) -> None:
-    """Have an image of ours on the engine, as `make up` does; raises CalledProcessError with what the build printed."""
+    """Have an image of ours on the engine, as `up` does; raises CalledProcessError with what the build printed."""
     subprocess.run(["bash", "toolchain/steps/images.sh", name], cwd=ROOT, check=True, stdin=subprocess.DEVNULL)
 
 
@@ -254,7 +254,7 @@ class Stack:
         return self._on_stack("preview", *arguments)
 
     def destroy(self, *arguments: str) -> Result:
-        """`pulumi destroy`. When Docker has miscounted the stack's network, `make down` follows, as the guide says."""
+        """`pulumi destroy`. When Docker has miscounted the stack's network, `down` follows, as the guide says."""
         result = self._on_stack("destroy", "--yes", "--skip-preview", *arguments)
         if result.code != ExitCode.OK and NETWORK_STAYS in result.text and not self.containers():
             self._remove_networks()

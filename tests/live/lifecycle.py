@@ -251,7 +251,7 @@ class Lifecycle:
             stack.configure()
             try:
                 refused = stack.up() if "shards" in overrides else stack.preview()
-                refused.failed().says("does not fit", reason, "change the spec to fit", "DATA=delete")
+                refused.failed().says("does not fit", reason, "change the spec to fit", "--data delete")
                 assert stack.containers() == []
             finally:
                 stack.settings = dict(before)

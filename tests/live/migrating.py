@@ -1,4 +1,4 @@
-"""`scripts/migrate.py` as its users run it."""
+"""`redis-topologies migrate` as its users run it."""
 
 import sys
 

@@ -111,12 +111,6 @@ def test_the_engine_in_the_configuration_must_be_that_of_the_environment() -> No
         pulumi.runtime.set_config("docker:host", "")
 
 
-def test_messages_name_commands_that_the_user_of_a_package_has(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(program, "read_state", lambda *_: EngineState("unix:///engine"))
-    with pytest.raises(pulumi.RunError, match=r"build it: docker build --tag redis-topologies/client:1 - < .*client.Dockerfile"):
-        declare(lambda: topologies.Standalone("cache", backup={"schedule": "0 3 * * *"}).inventory)
-
-
 def test_data_of_a_stack_from_another_backend_is_adopted_by_an_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     labels = {"redis-topologies.stack": "shop-dev-cache", "redis-topologies.owner": "c76dd7a375b9"}
     left = FoundVolume("redis-shop-dev-cache-node-1-data", labels)

@@ -83,7 +83,7 @@ def test_a_new_primary_that_could_not_be_published_is_no_success(monkeypatch, ca
     monkeypatch.setattr(script, "switchover", lambda *_, **__: Switched(1, "node-1", "node-3", 0.5))
     monkeypatch.setattr(script, "publish_primary", publish)
     assert exit_code(script.main, ["--stack", "shop"]) == ExitCode.MISSED
-    assert "`scripts/switchover.py --stack shop --to node-3` publishes node-3" in capsys.readouterr().err
+    assert "`redis-topologies switchover --stack shop --to node-3` publishes node-3" in capsys.readouterr().err
 
 
 def test_another_replica_than_the_named_one_is_no_success(

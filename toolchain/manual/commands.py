@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
+from topologies import PROGRAM
 from topologies.commands.main import COMMANDS, load
-from topologies.package_commands import PROGRAM
 
 WIDTH = 110
 

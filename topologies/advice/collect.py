@@ -28,7 +28,7 @@ def collect(access: Access, seconds: float) -> StackSample:
     unseen = {node.name: node.problem for node in observation.nodes if node.problem and node.name in shard_of}
     answering = [node for node in inventory.data_nodes if node.name not in unseen]
     if not answering:
-        raise Unreachable(f"no node of stack {inventory.stack} answers; run `make up STACK={inventory.stack}`")
+        raise Unreachable(f"no node of stack {inventory.stack} answers; run `redis-topologies up --stack {inventory.stack}`")
     clustered = answering if inventory.topology == "cluster" else []
     with Fleet(access, answering, user="monitor") as fleet, Fleet(access, clustered) as admins:
         since, before, slots_before = time.time(), fleet.each(read), admins.each(read_slots)

@@ -127,7 +127,8 @@ def _reload(stack: str, keeps_data: bool) -> str:
     if not keeps_data:
         return "Write the keys again: a server chooses the encoding of a key when it is created."
     return (
-        f"Restart the nodes one after the other, `docker restart redis-{stack}-NODE`, and wait until `make status` shows "
+        f"Restart the nodes one after the other, `docker restart redis-{stack}-NODE`, "
+        "and wait until `redis-topologies status` shows "
         "it in sync: a server chooses the encodings when it loads its keys."
     )
 

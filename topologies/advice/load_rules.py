@@ -95,7 +95,7 @@ def uneven_load(sample: StackSample) -> Iterator[Advice]:
         f"{busiest} carries {loads[busiest] / total:.0%} of the load of {len(loads)} shards",
         tuple(f"{name}: busy with commands for {load:.1%} of the time" for name, load in loads.items()),
         "Move slots to the other shards. Slots with a hot key keep their load wherever they are.",
-        command=f"scripts/reshard.py --stack {sample.stack} --weights "
+        command=f"redis-topologies reshard --stack {sample.stack} --weights "
         + ",".join(f"{name}={weight:.2g}" for name, weight in weights.items()),
     )
 

@@ -80,7 +80,7 @@ def read_result(text: str, source: str) -> Result:
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise InvalidInput(
             f"{source} is not the result of a benchmark ({type(error).__name__}: {error}); "
-            "make one with `scripts/benchmark.py --stack NAME --json`"
+            "make one with `redis-topologies benchmark --stack NAME --json`"
         ) from None
     return result
 

@@ -19,7 +19,6 @@ from topologies.commands._output import make_console as make_console  # noqa: PL
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.package_commands import PROGRAM, with_package_commands, with_project_options
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack import other_project
 from topologies.stack.pulumi import other_stacks
@@ -184,15 +183,8 @@ def _invoke(app: typer.Typer, arguments: Sequence[str], name: str) -> int:
     return int(ended) if isinstance(ended, int) else ExitCode.OK
 
 
-def in_own_words(text: str) -> str:
-    """A message with commands as the user types them: an installed package has neither make nor scripts/."""
-    if Path(sys.argv[0]).name == PROGRAM:
-        text = with_package_commands(text, other_project.is_meant())
-    return with_project_options(text)
-
-
 def _report(message: str, code: ExitCode) -> int:
     if os.environ.get(DEBUG):
         traceback.print_exc()
-    make_console(stderr=True).print(in_own_words(message), style="red" if code != ExitCode.INTERRUPTED else None)
+    make_console(stderr=True).print(message, style="red" if code != ExitCode.INTERRUPTED else None)
     return code

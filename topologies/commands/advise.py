@@ -51,10 +51,10 @@ def main(
 
 
 def set_commands(stack: str, one: Advice | NotMeasurable) -> list[str]:
-    """What applies a piece of advice: its command, or its spec change followed by `make up`."""
-    changes = [f"pulumi config set {path} {shlex.quote(value)} --stack {stack}" for path, value in one.spec.items()]
+    """What applies a piece of advice: its command, or `up` with its changes to the spec."""
+    changes = [f"--set {shlex.quote(f'{path}={value}')}" for path, value in one.spec.items()]
     command = [one.command] if isinstance(one, Advice) and one.command else []
-    return [*changes, *([f"make up STACK={stack}"] if changes else []), *command]
+    return [*([f"redis-topologies up --stack {stack} {' '.join(changes)}"] if changes else []), *command]
 
 
 def _show(console: Console, found: Diagnosis) -> None:

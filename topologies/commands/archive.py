@@ -1,7 +1,7 @@
 """Points in time: which seconds can be restored, and a stack as it was at one of them. The backup agent archives them.
 
-usage: scripts/archive.py ranges --stack S
-       scripts/archive.py restore --stack S --at TIME [--to T] [--replace] [--owner ID]
+usage: redis-topologies archive ranges --stack S
+       redis-topologies archive restore --stack S --at TIME [--to T] [--replace] [--owner ID]
 """
 
 from datetime import UTC, datetime

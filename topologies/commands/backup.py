@@ -1,17 +1,17 @@
 """Backups of a stack: made, listed, shown, verified, rehearsed, pruned.
 
-usage: scripts/backup.py create --stack NAME [--json]        a snapshot of every shard, stored in the repository
-       scripts/backup.py list --stack NAME [--json]          all backups, also failed ones
-       scripts/backup.py show [ID|latest] --stack NAME       everything about one backup
-       scripts/backup.py verify [ID|latest] --stack NAME     read a backup completely and compare it with its manifest
-       scripts/backup.py check --stack NAME [--read-data]    checks of repository, age, verification and key
-       scripts/backup.py prune --stack NAME [--dry-run]      remove what the retention does not keep
-       scripts/backup.py rehearse [ID|latest] --stack NAME   restore into a temporary stack, use it, measure
-       scripts/backup.py rehearse --if-due --stack NAME      the same when backup.rehearsal says so; for cron, a timer, CI
-       scripts/backup.py rehearse --key FILE                 the same with nothing but an exported key
-       scripts/backup.py export-key --stack NAME > FILE      a key that reads the backups without this machine
-       scripts/backup.py import-key FILE --stack NAME        use that key on another machine
-       scripts/backup.py secret NAME --stack NAME < FILE     store the repository's password or an object store's key
+usage: redis-topologies backup create --stack NAME [--json]        a snapshot of every shard, stored in the repository
+       redis-topologies backup list --stack NAME [--json]          all backups, also failed ones
+       redis-topologies backup show [ID|latest] --stack NAME       everything about one backup
+       redis-topologies backup verify [ID|latest] --stack NAME     read a backup completely and compare it with its manifest
+       redis-topologies backup check --stack NAME [--read-data]    checks of repository, age, verification and key
+       redis-topologies backup prune --stack NAME [--dry-run]      remove what the retention does not keep
+       redis-topologies backup rehearse [ID|latest] --stack NAME   restore into a temporary stack, use it, measure
+       redis-topologies backup rehearse --if-due --stack NAME      the same when backup.rehearsal says so; for cron, a timer, CI
+       redis-topologies backup rehearse --key FILE                 the same with nothing but an exported key
+       redis-topologies backup export-key --stack NAME > FILE      a key that reads the backups without this machine
+       redis-topologies backup import-key FILE --stack NAME        use that key on another machine
+       redis-topologies backup secret NAME --stack NAME < FILE     store the repository's password or an object store's key
 """
 
 import getpass
@@ -154,7 +154,9 @@ def show_command(
     console.print(table)
     proof = made["digest"]
     summary = (
-        f"digest {proof['digest']} of {proof['keys']:,} keys" if proof else "no digest yet: scripts/backup.py verify reads it"
+        f"digest {proof['digest']} of {proof['keys']:,} keys"
+        if proof
+        else "no digest yet: redis-topologies backup verify reads it"
     )
     console.print(summary)
 

@@ -63,7 +63,7 @@ def _read(path: Path) -> Result:
     try:
         return read_result(path.read_text(encoding="utf-8"), str(path))
     except (OSError, UnicodeDecodeError) as error:
-        raise InvalidInput(f"{path} cannot be read: {error}; make it with `scripts/benchmark.py --json > {path}`") from None
+        raise InvalidInput(f"{path} cannot be read: {error}; make it with `redis-topologies benchmark --json > {path}`") from None
 
 
 def _show(console: Console, result: Result, compared: tuple[Comparison, ...]) -> None:

@@ -75,7 +75,7 @@ def require_running(container: str, engine: str) -> None:
     if answer.returncode != 0:
         raise Unreachable(f"container {container} cannot be inspected: {' '.join(answer.stderr.split())}")
     if answer.stdout.strip() != "true":
-        raise Unreachable(f"container {container} is not running; see `docker logs {container}`, then run `make up`")
+        raise Unreachable(f"container {container} is not running; see `docker logs {container}`, then run `redis-topologies up`")
 
 
 def main(

@@ -11,7 +11,7 @@ def main(as_json: JsonOption = False) -> None:
     """Print the address of the live page."""
     stacks = watched_stacks()
     if not stacks:
-        raise Unreachable("no stack is monitored; write `monitoring: {}` into a spec, then run `make up STACK=…`")
+        raise Unreachable("no stack is monitored; write `monitoring: {}` into a spec, then run `redis-topologies up --stack …`")
     if is_local(address_of()) and not ask("/-/ready"):
         raise Unreachable(f"monitoring does not answer; `docker logs {CONTAINER}` says why")
     if as_json:

@@ -1,6 +1,6 @@
 """The digest of a running stack's data: equal keys, values, types and expiries give equal digests, whatever the shards.
 
-usage: scripts/digest.py --stack S [--against FILE] [--replicas] [--json]
+usage: redis-topologies digest --stack S [--against FILE] [--replicas] [--json]
 
 Reads in calls of about 2 ms, so applications can go on. `--against` compares with what --json printed before, of this stack or
 another.
@@ -62,7 +62,7 @@ def earlier(path: Path) -> Digest:
         data = json.loads(path.read_text())
         return of_data(data.get("total", data))
     except (OSError, ValueError, AttributeError) as error:
-        raise UsageError(f"--against {path} cannot be read as the output of scripts/digest.py --json: {error}") from None
+        raise UsageError(f"--against {path} cannot be read as the output of redis-topologies digest --json: {error}") from None
 
 
 @contextmanager

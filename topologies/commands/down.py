@@ -1,6 +1,6 @@
 """Takes a stack down. Data volumes are kept unless asked otherwise.
 
-usage: scripts/down.py --stack STACK [--data keep|delete] [options of pulumi destroy]
+usage: redis-topologies down --stack STACK [--data keep|delete] [options of pulumi destroy]
 """
 
 from typing import Annotated

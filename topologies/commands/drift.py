@@ -6,7 +6,7 @@ from rich import box
 from rich.table import Table
 
 from topologies.backup.agent.notes import agent_problem
-from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.container_drift import container_drift
 from topologies.health.drift import Drift, server_drift, shape_drift
@@ -35,7 +35,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     with Fleet(access) as fleet:
         seen = look(fleet, inventory)
         if not seen.answering:
-            raise Unreachable(f"stack {stack}: {verdict(seen, inventory).reasons[0]}; run `make up STACK={stack}`")
+            raise Unreachable(f"stack {stack}: {verdict(seen, inventory).reasons[0]}; run `redis-topologies up --stack {stack}`")
         found = [
             *server_drift(fleet, access, seen),
             *container_drift(inventory),
@@ -43,7 +43,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
         ]
     if problem := agent_problem(inventory):
         found.append(Drift("", "backup agent", "running", problem))
-    found = [replace(drift, remedy=in_own_words(drift.remedy.format(stack=stack))) for drift in found]
+    found = [replace(drift, remedy=drift.remedy.format(stack=stack)) for drift in found]
     if as_json:
         print_json({"stack": stack, "drift": [{key: getattr(drift, key) for key in JSON_KEYS} for drift in found]})
     elif found:

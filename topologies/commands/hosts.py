@@ -1,11 +1,11 @@
 """The Docker hosts over which a stack is spread.
 
-usage: scripts/hosts.py check --stack S
-       scripts/hosts.py join --stack S
-       scripts/hosts.py spread --stack S
-       scripts/hosts.py drain HOST --stack S
-       scripts/hosts.py resume HOST --stack S
-       scripts/hosts.py forget HOST --stack S [--accept-loss]
+usage: redis-topologies hosts check --stack S
+       redis-topologies hosts join --stack S
+       redis-topologies hosts spread --stack S
+       redis-topologies hosts drain HOST --stack S
+       redis-topologies hosts resume HOST --stack S
+       redis-topologies hosts forget HOST --stack S [--accept-loss]
 """
 
 from dataclasses import asdict

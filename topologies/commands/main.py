@@ -10,9 +10,8 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from topologies import __version__
+from topologies import PROGRAM, __version__
 from topologies.commands._command import as_command, run
-from topologies.package_commands import PROGRAM
 
 
 @dataclass(frozen=True)

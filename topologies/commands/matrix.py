@@ -70,8 +70,8 @@ def wait_until_steady(stack: TemporaryStack) -> None:
 
 
 def run_drill(stack: TemporaryStack, drill: str, workloads: Sequence[str]) -> dict[str, Any]:
-    """The output of `scripts/drill.py run --json`."""
-    command = [sys.executable, "scripts/drill.py", "run", drill, "--stack", stack.name, "--no-up", "--json"]
+    """The output of `redis-topologies drill run --json`."""
+    command = [sys.executable, "redis-topologies drill", "run", drill, "--stack", stack.name, "--no-up", "--json"]
     answer = subprocess.run(
         [*command, "--workload", ",".join(workloads)], cwd=PROJECT_FOLDER, env=dict(stack.environment), capture_output=True,
         text=True, check=False, timeout=DRILL_SECONDS,

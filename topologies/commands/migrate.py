@@ -1,11 +1,11 @@
 """Moves in from a running Redis or Valkey while applications go on writing.
 
-usage: scripts/migrate.py plan --from redis://USER@HOST:PORT [--to STACK]     look at the source, and write a spec that fits
-       scripts/migrate.py run --from redis://USER@HOST:PORT --to STACK        copy everything, and pass on what changes
-       scripts/migrate.py cut-over --to STACK                                 stop writes on the source, and open the stack
-       scripts/migrate.py back --to STACK                                     return to the source, with what was written since
-       scripts/migrate.py confirm --to STACK                                  forget the source: no return any more
-       scripts/migrate.py abandon --to STACK                                  give it up before the cut-over
+usage: redis-topologies migrate plan --from redis://USER@HOST:PORT [--to STACK]     look at the source, and write a spec that fits
+       redis-topologies migrate run --from redis://USER@HOST:PORT --to STACK        copy everything, and pass on what changes
+       redis-topologies migrate cut-over --to STACK                                 stop writes on the source, and open the stack
+       redis-topologies migrate back --to STACK                                     return to the source, with what was written
+       since redis-topologies migrate confirm --to STACK                                  forget the source: no return any more
+       redis-topologies migrate abandon --to STACK                                  give it up before the cut-over
 
 A source can also be a stack: --from stack:NAME.
 
@@ -139,14 +139,17 @@ def plan(
     if refusals := [*foresee_refusals(found, facts, spec)]:
         raise CheckFailed("\n  - ".join(("`run` would refuse this source:", *refusals)))
     if stack:
-        console.print(f"next: `make up STACK={stack}`, then `scripts/migrate.py run --from {source} --to {stack}{files.options}`")
+        console.print(
+            f"next: `redis-topologies up --stack {stack}`, then "
+            f"`redis-topologies migrate run --from {source} --to {stack}{files.options}`"
+        )
 
 
 def stack_problems(source: Source, stack: str) -> list[str]:
     """Why `run` would refuse a stack that is deployed already."""
     try:
         access = load_access(stack)
-    except ToolkitError:  # `make up` comes next, and reports what keeps it from deploying
+    except ToolkitError:  # `redis-topologies up` comes next, and reports what keeps it from deploying
         return []
     return [f"`run` would refuse the stack as it is now: {problem}" for problem in foresee_stack_problems(source, access)]
 
@@ -186,7 +189,7 @@ def run(
     make_console().print(
         f"stack {stack} holds what {found.primaries[0]} holds: {compared.keys:,} keys compared, after {seconds:.1f} s; "
         f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
-        f"when your applications can reach the stack: `scripts/migrate.py cut-over --to {stack}`"
+        f"when your applications can reach the stack: `redis-topologies migrate cut-over --to {stack}`"
     )
 
 

@@ -1,6 +1,6 @@
 """Repairs what an interrupted Pulumi left behind, so that the next `up` or `down` of the stack can go on.
 
-usage: scripts/recover.py --stack STACK
+usage: redis-topologies recover --stack STACK
 
 Data volumes are never touched. A lock that is held by a running process is respected.
 """

@@ -1,6 +1,6 @@
 """Finds out what is wrong with a stack and repairs it: half-moved slots, slots with two owners or none, misplaced keys, …
 
-usage: scripts/repair.py --stack NAME [--dry-run] [--accept-loss] [--json]
+usage: redis-topologies repair --stack NAME [--dry-run] [--accept-loss] [--json]
 """
 
 import time
@@ -10,7 +10,7 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.reshard import show_progress
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.problem_types import Problem
@@ -79,7 +79,7 @@ def _print_list(console: Console, title: str, lines: list[str] | tuple[str, ...]
     if lines:
         console.print(title)
     for line in lines:
-        console.print(f"  - {in_own_words(line)}")
+        console.print(f"  - {line}")
 
 
 def show_result(console: Console, result: RepairResult, path: Path) -> None:

@@ -1,6 +1,6 @@
 """Copies the data files of any Redis into a running stack of any shape, key by key.
 
-usage: scripts/replay.py --stack S FILE... [--replace] [--json]
+usage: redis-topologies replay --stack S FILE... [--replace] [--json]
 
 FILE is an RDB file, an append-only file, an appendonlydir or a server's data folder; files may be compressed with gzip.
 """

@@ -1,8 +1,8 @@
 """Moves slots between the shards of a running cluster, online: shows the plan first, then progress.
 
-usage: scripts/reshard.py --stack NAME [--plan] [--weights NODE=WEIGHT,…] [--by slots|keys|bytes] [--json]
-       scripts/reshard.py resume --stack NAME          continues an interrupted move
-       scripts/reshard.py abort --stack NAME [--back]  stops a move; with --back slots return to where they were
+usage: redis-topologies reshard --stack NAME [--plan] [--weights NODE=WEIGHT,…] [--by slots|keys|bytes] [--json]
+       redis-topologies reshard resume --stack NAME          continues an interrupted move
+       redis-topologies reshard abort --stack NAME [--back]  stops a move; with --back slots return to where they were
 """
 
 import time

@@ -1,8 +1,10 @@
 """Restores a backup into a running stack, which is closed to applications until its data is verified.
 
-usage: scripts/restore.py --stack NAME [--from ID|latest] [--to NAME] [--replace | --rebuild] [--shard N] [--open-early] [--json]
-       scripts/restore.py --stack NAME --at TIME [--to NAME] [--replace] [--json]    a second of the archive (archive.py)
-       scripts/restore.py --stack NAME --to NEW --shards N [--from ID|latest]        a new cluster of N shards with that data
+usage: redis-topologies restore --stack NAME [--from ID|latest] [--to NAME] [--replace | --rebuild] [--shard N] [--open-early]
+[--json]
+       redis-topologies restore --stack NAME --at TIME [--to NAME] [--replace] [--json]    a second of the archive (archive.py)
+       redis-topologies restore --stack NAME --to NEW --shards N [--from ID|latest]        a new cluster of N shards with that
+       data
 
 --stack names the stack whose backups are used, --to the stack that gets the data (default: the same). That must be empty, unless
 --replace is given. With --shards it must have so many shards; a stack that does not exist is created with them. --rebuild first

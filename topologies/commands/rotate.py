@@ -54,7 +54,8 @@ def main(
         return ExitCode.OK
     if silent := [node.name for node in observation.nodes if not node.reachable]:
         raise Unreachable(
-            f"{', '.join(silent)} would miss the new secrets, because nothing answers there; run `make up STACK={stack}` first"
+            f"{', '.join(silent)} would miss the new secrets, because nothing answers there; "
+            f"run `redis-topologies up --stack {stack}` first"
         )
     begins: dict[What, Begin] = {
         "passwords": new_passwords(user or (), grace_seconds),

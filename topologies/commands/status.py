@@ -19,7 +19,7 @@ from rich.text import Text
 
 from topologies.backup.agent.health import BackupHealth
 from topologies.backup.agent.notes import look_at_backups
-from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
@@ -79,7 +79,7 @@ def table(observation: Observation, inventory: Inventory) -> Table:
 
 
 def _advice(problem: Problem, inventory: Inventory) -> str:
-    return in_own_words(problem.remedy.format(stack=inventory.stack))
+    return problem.remedy.format(stack=inventory.stack)
 
 
 def view(observation: Observation, inventory: Inventory, judged: StackVerdict, hints: tuple[str, ...]) -> Group:
@@ -131,7 +131,9 @@ def with_backups(judged: StackVerdict, backups: BackupHealth | None) -> StackVer
     """The verdict on a stack with an agent: what is wrong with its backups is a reason, what is worth doing a warning."""
     if backups is None:
         return judged
-    problems = (PlainProblem("backup", (), text, remedy="scripts/backup.py check --stack {stack}") for text in backups.problems)
+    problems = (
+        PlainProblem("backup", (), text, remedy="redis-topologies backup check --stack {stack}") for text in backups.problems
+    )
     return replace(
         judged,
         problems=(*judged.problems, *problems),
@@ -163,7 +165,7 @@ def main(
         elif first.answering:
             make_console().print(view(first, access.inventory, judged, hints), crop=False)
         else:
-            raise Unreachable(f"stack {stack}: {judged.reasons[0]}; run `make up STACK={stack}`")
+            raise Unreachable(f"stack {stack}: {judged.reasons[0]}; run `redis-topologies up --stack {stack}`")
     return exit_code_of(first, judged)
 
 

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, StackOption, in_own_words, make_console, print_json
+from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.converge.hand_back import sole_primary
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.observation import observe
@@ -32,7 +32,7 @@ def main(
     with alone(stack, SWITCHOVER):
         access = load_access(stack)
         done = _unpublished(access, to) or switchover(access, shard, to, takeover, report=console.print)
-        is_published = _publish(access, done.new, lambda line: console.print(in_own_words(line)))
+        is_published = _publish(access, done.new, console.print)
     if as_json:
         print_json({"shard": done.shard, "old": done.old, "new": done.new, "took_seconds": round(done.took_seconds, 3)})
     else:
@@ -56,7 +56,7 @@ def _publish(access: Access, name: str, report: Callable[[str], None]) -> bool:
     inventory = access.inventory
     if inventory.published_primary is None:
         return True
-    node, again = inventory.node(name), f"`scripts/switchover.py --stack {inventory.stack} --to {name}`"
+    node, again = inventory.node(name), f"`redis-topologies switchover --stack {inventory.stack} --to {name}`"
     report(f"applications reach the primary at {':'.join(map(str, endpoint(node)))} on the host, {node.address} in the network")
     if other_project.outputs_file():
         report(f"saved outputs cannot publish that: run {again} in the stack's project, or its next `up` hands the role back")

@@ -1,6 +1,6 @@
 """Brings a stack up, after repairs where an earlier run was interrupted.
 
-usage: scripts/up.py --stack STACK [options of pulumi up]
+usage: redis-topologies up --stack STACK [options of pulumi up]
 """
 
 import typer

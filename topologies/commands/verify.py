@@ -1,6 +1,6 @@
 """Compares a running stack with its spec: processes, limits, users, secrets, configuration, replication, clients.
 
-usage: scripts/verify.py --stack STACK [--json]
+usage: redis-topologies verify --stack STACK [--json]
 
 It writes a few keys, removes them, and changes nothing else. Exit code 0 when everything is as declared, 10 when a check failed,
 69 when the stack is not up.
@@ -29,7 +29,7 @@ def require_up(access: Access) -> None:
         problems = sorted({node.problem for node in observation.nodes if node.problem})
         raise Unreachable(
             f"stack {access.inventory.stack} is not up: none of its {len(observation.nodes)} nodes answers "
-            f"({problems[0]}); run `make up STACK={access.inventory.stack}`"
+            f"({problems[0]}); run `redis-topologies up --stack {access.inventory.stack}`"
         )
 
 

@@ -202,7 +202,8 @@ def _refuse_other_clusters(members: _Members) -> None:
         raise NotOurs(
             f"{', '.join(group)} of stack {members.inventory.stack} hold the state of another cluster: they know none of "
             f"{', '.join(main)} and serve slots {'; '.join(map(format_slots, slots))}. Nothing was changed. Remove their volumes "
-            f"({', '.join(members.entries[name].volume for name in group)}) if that data is not needed, and run `make up` again"
+            f"({', '.join(members.entries[name].volume for name in group)}) if that data is not needed, "
+            "and run `redis-topologies up` again"
         )
 
 
@@ -226,7 +227,7 @@ def _live_strangers(members: _Members, overdue: Overdue) -> list[Wait]:
         raise NotOurs(
             f"stack {stack} is connected to a cluster node that is not its own: {where}. Two clusters have met; nothing was "
             f"changed. Stop that node, or send CLUSTER FORGET {node_id} to every node of the stack, then run "
-            f"`make up STACK={stack}`"
+            f"`redis-topologies up --stack {stack}`"
         )
     return waits
 
@@ -240,15 +241,16 @@ def _refuse_lost_slots(members: _Members) -> None:
     if not blank:
         raise CheckFailed(
             f"slots {format_slots(lost)} of stack {stack} have no owner, though every node answers and none came back empty. "
-            f"Nothing was assigned: `scripts/repair.py --stack {stack} --dry-run` says who holds their keys; without --dry-run "
-            f"it gives the slots to them; then run `make up STACK={stack}`"
+            f"Nothing was assigned: `redis-topologies repair --stack {stack} --dry-run` says who holds their keys; "
+            "without --dry-run "
+            f"it gives the slots to them; then run `redis-topologies up --stack {stack}`"
         )
     raise CheckFailed(
         f"slots {format_slots(lost)} of stack {stack} have no copy left; {', '.join(blank)} came back empty. Their "
         "data is lost unless a volume or a backup of it exists, so nothing was reassigned. Either bring the old volume back, or "
-        f"accept the loss: `make cli STACK={stack} NODE={blank[0]}`, there "
+        f"accept the loss: `redis-topologies cli --stack {stack} --node {blank[0]}`, there "
         + "; ".join(f"CLUSTER ADDSLOTSRANGE {first} {last}" for first, last in lost)
-        + f", then `make up STACK={stack}`"
+        + f", then `redis-topologies up --stack {stack}`"
     )
 
 

@@ -35,7 +35,7 @@ def revive_nodes(inventory: Inventory, report: Report) -> None:
     if problems:
         raise CheckFailed(
             f"{'; '.join(problems)}. Pulumi alone does not notice what was removed or renamed by hand: "
-            f"`make up STACK={inventory.stack}` puts it back"
+            f"`redis-topologies up --stack {inventory.stack}` puts it back"
         )
 
 
@@ -96,7 +96,7 @@ def _restart(fleet: Fleet, inventory: Inventory, node: NodeEntry, report: Report
         raise CheckFailed(
             f"{node.name} locks the user admin out, and a restart would lose its keys, because it writes none to disk "
             "(persistence.policy). Log in as a user who may administer it and run ACL LOAD, or give its keys up: "
-            f"pulumi config set change.accept_loss true --stack {inventory.stack}"
+            f"redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
         )
     report(f"{node.name} locks the user admin out, and restarts with its declared users")
     containers = Containers(inventory)

@@ -89,8 +89,8 @@ def unknown_loss(containers: Containers, name: str) -> str | None:
         return None
     return (
         f"{name} runs but does not answer, and would lose what it has in memory alone, because it writes no append-only file and "
-        f"has no replica. Look why it does not answer, or give that up: pulumi config set change.accept_loss true --stack "
-        f"{inventory.stack}"
+        f"has no replica. Look why it does not answer, or give that up: "
+        f"redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
     )
 
 

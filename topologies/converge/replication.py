@@ -94,9 +94,11 @@ def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) ->
             continue
         lines += [
             f"{node.name} follows {followed.name}: start that one again, and the two settle it",
-            f"if {followed.name} is lost for good, go on with what {node.name} holds: `scripts/switchover.py --stack {stack} "
+            f"if {followed.name} is lost for good, go on with what {node.name} holds: "
+            f"`redis-topologies switchover --stack {stack} "
             f"--to {node.name} --takeover`",
-            f"to go on with what {back.name} holds: `make cli STACK={stack} NODE={node.name}`, there REPLICAOF {entry.address} "
+            f"to go on with what {back.name} holds: `redis-topologies cli --stack {stack} --node {node.name}`, "
+            f"there REPLICAOF {entry.address} "
             f"{entry.port} and CONFIG REWRITE",
         ]
     return "\n  - ".join([*lines, "which of them has the newer data cannot be told from here, so nothing was changed"])
@@ -255,7 +257,8 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
         raise CheckFailed(
             f"stack {stack} has {len(holders)} primaries that hold data: {held}. Which of them is right cannot be told from "
             "here, so nothing was changed. Decide, save what the other has that is missing, then on the one to give up (its data "
-            f"is replaced): `make cli STACK={stack} NODE=NAME`, there REPLICAOF <address of the other> 6379 and CONFIG REWRITE"
+            f"is replaced): `redis-topologies cli --stack {stack} --node NAME`, "
+            "there REPLICAOF <address of the other> 6379 and CONFIG REWRITE"
         )
     watched = watched_primary(observation, inventory)
 

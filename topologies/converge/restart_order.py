@@ -41,7 +41,7 @@ def data_loss(observation: Observation, inventory: Inventory, name: str) -> str 
     state = observation.of(name)
     if inventory.replicas or accepts_loss(inventory):
         return None
-    accept = f"give them up: pulumi config set change.accept_loss true --stack {inventory.stack}"
+    accept = f"give them up: redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
     if keys := _keys_in_memory_only(state):
         return (
             f"{name} has to stop, and would lose its {keys:,} keys, because it writes none to disk (persistence.policy) "

@@ -121,7 +121,7 @@ def _await_staying(access: Access) -> None:
             if time.monotonic() > deadline:
                 raise Unreachable(
                     f"stack {inventory.stack} keeps its sentinels, which go on watching, because {silent[0].problem}; bring "
-                    f"{', '.join(node.name for node in silent)} back first (`make up STACK={inventory.stack}`)"
+                    f"{', '.join(node.name for node in silent)} back first (`redis-topologies up --stack {inventory.stack}`)"
                 )
             time.sleep(POLL_SECONDS)
 
@@ -254,7 +254,8 @@ def _require_empty(observation: Observation, leaving: Collection[NodeEntry]) -> 
             stack = observation.stack
             raise CheckFailed(
                 f"{node.name} was to leave, serves no slot and still holds {state.keys} keys. Nothing was removed; look at them "
-                f"with `make cli STACK={stack} NODE={node.name}`, or let `scripts/repair.py --stack {stack}` decide"
+                f"with `redis-topologies cli --stack {stack} --node {node.name}`, "
+                f"or let `redis-topologies repair --stack {stack}` decide"
             )
 
 

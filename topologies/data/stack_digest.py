@@ -121,7 +121,7 @@ def nodes_to_read(observation: Observation, access: Access, source: Source) -> l
         if len(primaries) != 1:
             raise Unreachable(
                 f"stack {inventory.stack} has {len(primaries)} primaries that answer ({', '.join(primaries) or 'none'}); "
-                "a digest needs exactly one; look with scripts/status.py"
+                "a digest needs exactly one; look with redis-topologies status"
             )
         replicas = {primaries[0]: tuple(n.name for n in observation.nodes if n.info and not n.is_primary)}
     if source == "primary":

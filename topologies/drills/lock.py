@@ -56,7 +56,7 @@ def load_lock(containers: StackContainers, drill: str) -> Iterator[None]:
 
 def _busy(containers: StackContainers) -> Busy:
     stack, holder = containers.inventory.stack, _labels(containers).get(HOLDER, "it ended just now")
-    heal = f"scripts/drill.py heal --stack {stack}"
+    heal = f"redis-topologies drill heal --stack {stack}"
     return Busy(f"a drill runs on stack {stack} already: {holder}. If it is dead, run `{heal}`")
 
 

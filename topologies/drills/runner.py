@@ -172,7 +172,7 @@ class DrillRunner:
         if self._problems:  # its clients may have ended before they could remove what they wrote
             found = remove_leftover_keys(self._access, TIDY_SECONDS)
             left = [name for name, answer in found.items() if isinstance(answer, ToolkitError)]
-            heal = f"`scripts/drill.py heal --stack {self._access.inventory.stack}` removes them"
+            heal = f"`redis-topologies drill heal --stack {self._access.inventory.stack}` removes them"
             self._notes += [f"Keys of the drill may be left on {', '.join(left)}; {heal}"] if left else []
 
     def _break_and_heal(self, number: int, history: HistoryFile) -> None:

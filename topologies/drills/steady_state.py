@@ -43,7 +43,7 @@ def require_steady(access: Access) -> Observation:
         stack = access.inventory.stack
         raise CheckFailed(
             f"stack {stack} is not in its steady state, so a drill would prove nothing: {found.line}. "
-            f"See `scripts/status.py --stack {stack}`"
+            f"See `redis-topologies status --stack {stack}`"
         )
     return observation
 
@@ -69,7 +69,7 @@ def require_other_copies(observation: Observation, inventory: Inventory, ends_al
     if lost := data_in_memory_only(observation):
         raise CheckFailed(
             f"this drill would delete the data of stack {inventory.stack}: {lost}. Use another stack, or give the data up: "
-            f"pulumi config set change.accept_loss true --stack {inventory.stack}, then pulumi up"
+            f"redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
         )
 
 

@@ -32,7 +32,10 @@ def certificate_warnings(observation: Observation) -> Iterator[str]:
         if (shown := node.certificate) and alarm_time(shown.begins, shown.expires) <= observation.at < shown.expires
     )
     for names, expires in _by_day(due, "expires"):
-        yield f"{_certificates_of(names)} will expire on {day(expires)}; renew with `make up STACK={observation.stack}`"
+        yield (
+            f"{_certificates_of(names)} will expire on {day(expires)}; "
+            f"renew with `redis-topologies up --stack {observation.stack}`"
+        )
 
 
 def first_expiry(observation: Observation) -> float | None:

@@ -32,7 +32,7 @@ from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, format_slots, slot_total, slots_in, uncovered
 from topologies.stack.inventory import Inventory
 
-SPREAD = "scripts/hosts.py spread --stack {stack}"
+SPREAD = "redis-topologies hosts spread --stack {stack}"
 """Returns replicas to their shards, also on one Docker host."""
 
 
@@ -350,7 +350,7 @@ def line_problem(seen: ClusterNode, own: ClusterNode) -> str | None:
 def _redundancy(slots: ClusterSlots) -> Iterator[Problem]:
     """Replicas that do not copy, primaries without a replica, and nodes without a task.
 
-    A primary without slots that still has replicas is no problem: its shard was emptied (`reshard.py --weights`).
+    A primary without slots that still has replicas is no problem: its shard was emptied (`redis-topologies reshard --weights`).
     """
     followed = set()
     for name, view in slots.views.items():

@@ -18,7 +18,7 @@ from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 SHOWN_DIGITS = 12
-STATUS = "scripts/status.py --stack {stack}"
+STATUS = "redis-topologies status --stack {stack}"
 
 
 @dataclass(frozen=True)

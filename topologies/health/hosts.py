@@ -9,7 +9,7 @@ from topologies.health.shards import live_shards
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack.inventory import Inventory
 
-RETURN = "start that host again: its nodes join by themselves; scripts/hosts.py check --stack {stack}"
+RETURN = "start that host again: its nodes join by themselves; redis-topologies hosts check --stack {stack}"
 
 
 def silent_hosts(observation: Observation, inventory: Inventory) -> tuple[PlainProblem, ...]:
@@ -35,12 +35,14 @@ def majority_warnings(observation: Observation, inventory: Inventory) -> Iterato
     voters = inventory.sentinels or primaries
     for host, count in Counter(node.docker_host for node in voters).items():
         if not survives_loss(len(voters), count):
-            remedy = "" if inventory.sentinels else f"; `scripts/hosts.py spread --stack {inventory.stack}` spreads them again"
+            remedy = (
+                "" if inventory.sentinels else f"; `redis-topologies hosts spread --stack {inventory.stack}` spreads them again"
+            )
             kind = "sentinels" if inventory.sentinels else "primaries"
             yield f"host {host} has {count} of {len(voters)} {kind}, so its loss would stop all failovers{remedy}"
             return
     if found := way_out_of_zone(observation, inventory):
-        remedy = f"`scripts/hosts.py spread --stack {inventory.stack}` spreads them again"
+        remedy = f"`redis-topologies hosts spread --stack {inventory.stack}` spreads them again"
         yield f"zone {found[0]} has most of the primaries, so its loss would stop all failovers; {remedy}"
 
 
@@ -78,6 +80,7 @@ def shared_hosts(observation: Observation, inventory: Inventory) -> Iterator[str
         for host, names in by_host.items():
             if len(names) > 1:
                 yield (
-                    f"{' and '.join(names)}, copies of shard {shard.number}, share host {host}; `scripts/hosts.py spread --stack "
+                    f"{' and '.join(names)}, copies of shard {shard.number}, share host {host}; "
+                    "`redis-topologies hosts spread --stack "
                     f"{inventory.stack}` separates them"
                 )

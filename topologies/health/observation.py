@@ -196,11 +196,12 @@ def closed_reason(observation: Observation) -> str:
     if is_for_migration(backups):
         return (
             f"{names} of stack {observation.stack} {are} closed to applications, because the {backups.replace('-', ' ', 2)} has "
-            f"not ended; go on with `scripts/migrate.py`, or give it up with `migrate.py abandon --to {observation.stack}`"
+            "not ended; go on with `redis-topologies migrate`, "
+            f"or give it up with `redis-topologies migrate abandon --to {observation.stack}`"
         )
     return (
         f"{names} of stack {observation.stack} {are} closed to applications, because the restore of {backups} has not ended; run "
-        f"the same restore again, or give it up with `scripts/restore.py --stack {observation.stack} --abandon`"
+        f"the same restore again, or give it up with `redis-topologies restore --stack {observation.stack} --abandon`"
     )
 
 

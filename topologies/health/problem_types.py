@@ -1,7 +1,7 @@
 """What can be wrong with a stack, as values: a kind, the nodes concerned, a sentence, and what to do about it. Pure.
 
-Most problems are no more than their sentence. Those of a cluster that `scripts/repair.py` mends have a type each, with what the
-repair needs to know; `problems.py` and its neighbours find them all.
+Most problems are no more than their sentence. Those of a cluster that `redis-topologies repair` mends have a type each, with what
+the repair needs to know; `problems.py` and its neighbours find them all.
 """
 
 from collections.abc import Iterable
@@ -13,8 +13,8 @@ from topologies.servers.replies import format_slots, ranges_of
 
 MOST_RANGES = 8
 
-UP = "make up STACK={stack}"
-REPAIR = "scripts/repair.py --stack {stack}"
+UP = "redis-topologies up --stack {stack}"
+REPAIR = "redis-topologies repair --stack {stack}"
 
 
 class StackState(StrEnum):

@@ -25,7 +25,9 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
     if observation.closed_nodes:
         closed = tuple(node.name for node in observation.closed_nodes)
         name = next(iter(observation.closed_nodes)).closed_for
-        remedy = "scripts/migrate.py run --to {stack}" if is_for_migration(name) else "scripts/restore.py --stack {stack}"
+        remedy = (
+            "redis-topologies migrate run --to {stack}" if is_for_migration(name) else "redis-topologies restore --stack {stack}"
+        )
         found.append(PlainProblem("closed", closed, closed_reason(observation), StackState.DOWN, remedy))
     found += shape_problems(observation, inventory)
     found += (

@@ -173,10 +173,10 @@ def require_all_slots(slots: ClusterSlots) -> None:
     if slots.unserved:
         raise Unreachable(
             f"slots {format_slots(slots.unserved)} of stack {stack} are served by no primary that answers; see what is wrong "
-            f"with `scripts/repair.py --stack {stack} --dry-run`"
+            f"with `redis-topologies repair --stack {stack} --dry-run`"
         )
     if slots.claimed_twice:
         raise CheckFailed(
             f"slots {format_slots(ranges_of(slots.claimed_twice))} of stack {stack} are claimed by two primaries; nothing was "
-            f"moved. Run `scripts/repair.py --stack {stack} --dry-run`"
+            f"moved. Run `redis-topologies repair --stack {stack} --dry-run`"
         )

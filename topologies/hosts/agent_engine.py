@@ -27,5 +27,6 @@ def agent_elsewhere(
         return None
     return (
         f"the backup agent of stack {stack} runs on the machine {noted['machine']}, and a second one would damage what it has "
-        f"stored. Run this command there; if that machine is lost for good: scripts/hosts.py forget {LOCAL_HOST} --stack {stack}"
+        "stored. Run this command there; if that machine is lost for good: "
+        f"redis-topologies hosts forget {LOCAL_HOST} --stack {stack}"
     )

@@ -136,7 +136,7 @@ def find_host_problems(facts: Sequence[HostFacts], plan: Plan) -> Iterator[HostP
                 leave = f"docker -H {plan.spec.hosts[one.name].docker} swarm leave --force"
                 remedy = f"run `docker node promote` for it on a manager, or `{leave}`"
                 yield HostProblem(one.name, "its engine is in a swarm that it does not manage", remedy)
-        yield HostProblem("", "the hosts have no common swarm", f"run scripts/hosts.py join --stack {plan.stack}")
+        yield HostProblem("", "the hosts have no common swarm", f"run redis-topologies hosts join --stack {plan.stack}")
 
 
 def _own_problems(facts: HostFacts, plan: Plan) -> Iterator[HostProblem]:
@@ -150,7 +150,9 @@ def _own_problems(facts: HostFacts, plan: Plan) -> Iterator[HostProblem]:
         text = f"its nodes may use {format_bytes(needed)}, but it has {format_bytes(facts.memory_bytes)}"
         yield HostProblem(name, text, "lower memory.maxmemory, or add hosts")
     if not facts.has_image:
-        yield HostProblem(name, f"it lacks the image {plan.image}", f"`make up STACK={plan.stack}` copies or pulls it")
+        yield HostProblem(
+            name, f"it lacks the image {plan.image}", f"`redis-topologies up --stack {plan.stack}` copies or pulls it"
+        )
 
 
 def _identities(answering: Sequence[HostFacts], plan: Plan) -> Iterator[HostProblem]:

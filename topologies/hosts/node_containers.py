@@ -87,7 +87,9 @@ class Containers:
             patience = self._stop_seconds if patience_seconds is None else patience_seconds
             self._engines.of(node).api.restart(node.container, timeout=patience)
         except NotFound:
-            raise CheckFailed(f"there is no container {node.container}; run `make up STACK={self.inventory.stack}`") from None
+            raise CheckFailed(
+                f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
+            ) from None
         except APIError as error:
             raise CheckFailed(f"{node.container} cannot be restarted: {error.explanation or error}") from None
 
@@ -126,7 +128,9 @@ class Containers:
         """
         found = self.inspect(pattern)
         if found is None:
-            raise CheckFailed(f"there is no container {pattern.container}; run `make up STACK={self.inventory.stack}`")
+            raise CheckFailed(
+                f"there is no container {pattern.container}; run `redis-topologies up --stack {self.inventory.stack}`"
+            )
         config = like(found, pattern, node, self.inventory.network.name, label) | {"Image": image, "User": user}
         try:
             api = self._engines.of(node).api
@@ -165,7 +169,9 @@ class Containers:
             try:
                 do(self._engines.of(node).api, node.container)
             except NotFound:
-                raise CheckFailed(f"there is no container {node.container}; run `make up STACK={self.inventory.stack}`") from None
+                raise CheckFailed(
+                    f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
+                ) from None
             except APIError as error:
                 raise CheckFailed(f"{node.container}: {error.explanation or error}") from None
 

@@ -77,7 +77,7 @@ def copy_source(
 @contextmanager
 def resumed(record: Record, access: Access, say: Say, report: Report) -> Iterator[Flows]:
     """The flows that `copy_source` has brought in sync. Raises CheckFailed when they cannot go on."""
-    again = f"copy everything again with `scripts/migrate.py run --to {access.inventory.stack}`"
+    again = f"copy everything again with `redis-topologies migrate run --to {access.inventory.stack}`"
     flows = _left(record.source, access, say, report)
     if flows is None:
         raise CheckFailed(f"what an earlier run has copied is not complete any more: {again}")
@@ -131,9 +131,10 @@ def _require_other_servers(source: Source, access: Access, shards: TargetShards)
 
 def has_taken_over(record: Record, stack: str) -> str:
     return (
-        f"stack {stack} has taken over from {record.source.primaries[0]} already: end that with `scripts/migrate.py confirm --to "
-        f"{stack}`, or return with `scripts/migrate.py back --to {stack}`. If the stack has lost its data since then, "
-        f"`scripts/migrate.py abandon --to {stack}` lets applications write to the source again"
+        f"stack {stack} has taken over from {record.source.primaries[0]} already: "
+        "end that with `redis-topologies migrate confirm --to "
+        f"{stack}`, or return with `redis-topologies migrate back --to {stack}`. If the stack has lost its data since then, "
+        f"`redis-topologies migrate abandon --to {stack}` lets applications write to the source again"
     )
 
 
@@ -191,7 +192,9 @@ def require_limits(access: Access, say: Say, coming_bytes: int = 0) -> None:
         if isinstance(problem, ToolkitError):
             raise problem
         if problem:
-            raise CheckFailed(f"{name} {problem}: raise memory.maxmemory, run `make up`, and then the same command again")
+            raise CheckFailed(
+                f"{name} {problem}: raise memory.maxmemory, run `redis-topologies up`, and then the same command again"
+            )
 
 
 def _present_targets(access: Access, say: Say) -> TargetShards:

@@ -140,7 +140,7 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
         source = record.source
         if record.state == "copying":
             raise CheckFailed(
-                f"the applications are still at {source.primaries[0]}; `scripts/migrate.py abandon` gives the copy up"
+                f"the applications are still at {source.primaries[0]}; `redis-topologies migrate abandon` gives the copy up"
             )
         if problem := no_return_to(source.engine, source.version):
             raise CheckFailed(f"{problem}. Nothing was changed")
@@ -151,7 +151,8 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
             if record.state != "returned":
                 if not discard and (risk := find_return_risk(access, source, old)):
                     raise HoldsData(
-                        f"{risk}: what only {source.primaries[0]} holds would be lost. Nothing was changed; `scripts/migrate.py "
+                        f"{risk}: what only {source.primaries[0]} holds would be lost. Nothing was changed; "
+                        "`redis-topologies migrate "
                         f"abandon --to {stack}` ends the migration and leaves both as they are, --replace gives that data up"
                     )
                 present = stack_as_source(access)
@@ -173,7 +174,7 @@ def confirm(access: Access) -> None:
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state != "moved":
-            raise CheckFailed(f"stack {stack} has not taken over yet; `scripts/migrate.py cut-over --to {stack}` does that")
+            raise CheckFailed(f"stack {stack} has not taken over yet; `redis-topologies migrate cut-over --to {stack}` does that")
         open_stack(access, record)
         forget_everything(stack)
 
@@ -241,7 +242,9 @@ def _with_present_replicas(source: Source) -> Source:
 def _require_same_shards(source: Source, present: Source) -> None:
     """Raises CheckFailed after a reshard of the source: to a relay, keys that move to a new shard look deleted."""
     if {server.slots for server in source.primaries} != {server.slots for server in present.primaries}:
-        raise CheckFailed("slots of the source have moved since the copy; copy everything again with `scripts/migrate.py run`")
+        raise CheckFailed(
+            "slots of the source have moved since the copy; copy everything again with `redis-topologies migrate run`"
+        )
 
 
 def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:
@@ -272,7 +275,7 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
     raise HoldsData(
         f"{surplus:,} of {total:,} keys are at {record.source.primaries[0]}, but not in stack {stack}. They were kept. If "
         "applications have deleted them, --replace deletes them there, too. If the stack has lost them, give it up instead: "
-        f"`make down STACK={stack} DATA=delete` lets applications write to the source again"
+        f"`redis-topologies down --stack {stack} --data delete` lets applications write to the source again"
     )
 
 
@@ -323,7 +326,7 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
 def _require_record(stack: str) -> Record:
     record = read_record(stack)
     if record is None:
-        raise CheckFailed(f"there is no migration into stack {stack}; begin with `scripts/migrate.py run`")
+        raise CheckFailed(f"there is no migration into stack {stack}; begin with `redis-topologies migrate run`")
     return record
 
 

@@ -28,7 +28,7 @@ DEFAULT_DETECTION_SECONDS = 5
 """How long it takes at least to notice that a primary failed, where people do it."""
 PLANNED_PART = 0.6
 """A shard that is without a primary for less than this part of that time is so on purpose."""
-STATUS = "make status STACK=$stack"
+STATUS = "redis-topologies status --stack $stack"
 LABELS = ("node", "shard", "docker_host", "err", "slave_ip")
 """What texts may take from the series that raised the alert."""
 AGENT_METRICS = ("redis_disk_", "redis_certificate_")
@@ -133,7 +133,7 @@ and on (stack, shard) sum_over_time(redis_shard_without_primary{$own}[${recent}s
     Alert(
         "RedisSlotsWithoutNode", "min by (stack) (redis_cluster_slots_assigned{$own}) < 16384", "30", "critical",
         "only $value of 16384 slots of stack $stack belong to a node; keys of the others cannot be used",
-        "scripts/repair.py --stack $stack --dry-run", lambda spec: spec.topology == "cluster", during="restore|up",
+        "redis-topologies repair --stack $stack --dry-run", lambda spec: spec.topology == "cluster", during="restore|up",
     ),
     Alert(
         "RedisWritesRefused", 'increase(redis_errors_total{$own, err=~"OOM|MISCONF|NOREPLICAS"}[1m]) > 0', "$refused", "critical",
@@ -144,7 +144,7 @@ and on (stack, shard) sum_over_time(redis_shard_without_primary{$own}[${recent}s
         "RedisMemoryAlmostFull",
         "redis_memory_used_bytes{$own} / (redis_memory_max_bytes{$own} > 0) > 0.9", "30", "critical",
         "the memory of $node of stack $stack is full to {{$$value | humanizePercentage}}; a full server refuses writes",
-        "scripts/advise.py --stack $stack", evicts_nothing,
+        "redis-topologies advise --stack $stack", evicts_nothing,
     ),
     # It must still be growing: the trend of the last minutes also rises after a single large import.
     Alert(
@@ -154,12 +154,12 @@ and on (stack, shard) sum_over_time(redis_shard_without_primary{$own}[${recent}s
 and redis_memory_used_bytes{$own} / redis_memory_max_bytes{$own} > 0.7 < 0.9
 and deriv(redis_memory_used_bytes{$own}[1m]) > 0""",
         "30", "warning", "the memory of $node of stack $stack will be full in {{$$value | humanizeDuration}}",
-        "scripts/advise.py --stack $stack", evicts_nothing, during="restore|reshard|up",
+        "redis-topologies advise --stack $stack", evicts_nothing, during="restore|reshard|up",
     ),
     Alert(
         "RedisKeysEvicted", "increase(redis_evicted_keys_total{$own}[1m]) > 0", "0", "critical",
         "$node of stack $stack has deleted keys because its memory is full, although its spec says noeviction",
-        "make drift STACK=$stack", evicts_nothing,
+        "redis-topologies drift --stack $stack", evicts_nothing,
     ),
     Alert(
         "RedisNotAsDeclared",
@@ -167,7 +167,7 @@ and deriv(redis_memory_used_bytes{$own}[1m]) > 0""",
 redis_memory_max_bytes{$own, kind="data"} != $maxmemory
 or redis_instance_info{$own, kind="data", maxmemory_policy!="$eviction"}""",
         "120", "warning", "$node of stack $stack has another memory limit or eviction policy than its spec",
-        "make drift STACK=$stack", during="restore|up",
+        "redis-topologies drift --stack $stack", during="restore|up",
     ),
     Alert(
         "RedisConnectionsRejected", "increase(redis_rejected_connections_total{$own}[1m]) > 0", "0", "warning",
@@ -196,7 +196,7 @@ or redis_aof_last_bgrewrite_status{$own} == 0""",
         "RedisCertificateExpires",
         "redis_certificate_expires_seconds{$own} - time() and redis_certificate_alarm_seconds{$own} < time()", "0", "warning",
         "the certificate of $node of stack $stack expires in {{$$value | humanizeDuration}}; then no client can connect",
-        "make up STACK=$stack", lambda spec: spec.tls.is_on,
+        "redis-topologies up --stack $stack", lambda spec: spec.tls.is_on,
     ),
     # Usually the limit of all clients together (maxmemory-clients) is reached before that of a single one.
     Alert(

@@ -1,4 +1,4 @@
-"""Configuration of Prometheus for people who run their own: files that `make metrics-config` writes. Pure."""
+"""Configuration of Prometheus for people who run their own: files that `redis-topologies metrics-config` writes. Pure."""
 
 import json
 from collections.abc import Mapping

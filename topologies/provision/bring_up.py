@@ -70,10 +70,13 @@ def bring_up(stack: str, options: Sequence[str] = ()) -> int:
         if code == ExitCode.OK:
             finish_healing(state, engines, _report, lambda: [pulumi.load_access(stack)])
     if finish(code, "up", stack) == ExitCode.OK and absent:
-        _report(f"host {' and '.join(absent)} was left as it is: run `make up STACK={stack}` again when it answers")
+        _report(f"host {' and '.join(absent)} was left as it is: run `redis-topologies up --stack {stack}` again when it answers")
         return ExitCode.MISSED
     if code == ExitCode.OK:
-        _report(f"stack {stack} is up; `make status STACK={stack}` shows it, `make verify STACK={stack}` checks it")
+        _report(
+            f"stack {stack} is up; `redis-topologies status --stack {stack}` shows it, "
+            f"`redis-topologies verify --stack {stack}` checks it"
+        )
         if spec.monitoring is not None:
             _report(f"watch it on {page_directions()}")
     return code
@@ -104,11 +107,13 @@ def _present_hosts(spec: Spec) -> dict[str, docker.DockerClient]:
 
 
 def finish(code: int, task: str, stack: str) -> int:
-    """Tell the user how `make up` or `make down` goes on after an interruption; raises ToolkitError after a failure."""
+    """Tell the user how `up` or `down` goes on after an interruption; raises ToolkitError after a failure."""
     if code == ExitCode.INTERRUPTED:
-        print(f"{task}: interrupted; `make {task} STACK={stack}` continues from here")
+        print(f"{task}: interrupted; `redis-topologies {task} --stack {stack}` continues from here")
     elif code != ExitCode.OK:
-        raise ToolkitError(f"stack {stack} is not {task}, for the reason above; `make {task} STACK={stack}` tries again")
+        raise ToolkitError(
+            f"stack {stack} is not {task}, for the reason above; `redis-topologies {task} --stack {stack}` tries again"
+        )
     return code
 
 

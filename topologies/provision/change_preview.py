@@ -109,7 +109,8 @@ def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> 
         silent = f"no server answers ({observation.nodes[0].problem})"
         if change.leaving:
             problem = (
-                f"{silent}, so it is not known whether nodes can leave; undo the change and start the servers with `make up`"
+                f"{silent}, so it is not known whether nodes can leave; "
+                "undo the change and start the servers with `redis-topologies up`"
             )
             return ChangePreview(lines, (problem,))
         return ChangePreview((*lines, f"what moves is not known yet, because {silent}"))

@@ -9,7 +9,6 @@ import pulumi
 import pulumi_docker as docker
 
 from topologies.errors import InvalidInput
-from topologies.package_commands import errors_with_package_commands
 from topologies.plan.nodes import Plan
 from topologies.provision.continuity import with_continuity
 from topologies.provision.owner import lasting_owner
@@ -31,7 +30,7 @@ class _Declared(Topology):
     stack: str
 
     def __init__(self, topology: str, name: str, fields: Mapping[str, Any], opts: pulumi.ResourceOptions | None) -> None:
-        with problems_in_sentences(), errors_with_package_commands():
+        with problems_in_sentences():
             project, pulumi_stack = pulumi.get_project(), pulumi.get_stack()
             self.stack = stack_name(project, pulumi_stack, name)
             data = {"topology": topology, **plain(name, fields)}

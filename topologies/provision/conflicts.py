@@ -141,7 +141,11 @@ def _taken(state: EngineState, wanted: Iterable[tuple[str, str, str, int]]) -> I
 def _image(plan: Plan, state: EngineState) -> Iterator[str]:
     if plan.image.startswith(OWN_IMAGES) and plan.image not in state.images:
         engine = plan.image.removeprefix(OWN_IMAGES)
-        remedy = f"`make up STACK={plan.stack}` copies it there" if plan.spec.hosts else f"build it: make images ENGINE={engine}"
+        remedy = (
+            f"`redis-topologies up --stack {plan.stack}` copies it there"
+            if plan.spec.hosts
+            else f"build it: make images ENGINE={engine}"
+        )
         yield f"image {plan.image} is not on the Docker engine at {state.address}; {remedy}"
     if plan.spec.hosts:  # the agent and the monitoring are on the engine of this environment
         return
@@ -158,10 +162,10 @@ def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
         return
     without = [state.docker_host for state in states if not state.swarm]
     if any(state.lacks_leader for state in states):
-        yield f"{NO_LEADER}; `scripts/hosts.py check --stack {plan.stack}` tells more"
+        yield f"{NO_LEADER}; `redis-topologies hosts check --stack {plan.stack}` tells more"
     elif without or len({state.swarm for state in states}) > 1:
         what = f"{', '.join(without)} manage{'s' * (len(without) == 1)} none" if without else "they manage different ones"
-        yield f"the hosts need a common swarm for their network, but {what}; run scripts/hosts.py join --stack {plan.stack}"
+        yield f"the hosts need a common swarm for their network, but {what}; run redis-topologies hosts join --stack {plan.stack}"
 
 
 def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
@@ -171,7 +175,7 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
     if network and plan.subnet not in network.subnets and own_containers(plan, state):
         yield (
             f"network.subnet is {plan.subnet}, but the nodes of stack {plan.stack} run in {', '.join(network.subnets)} and keep "
-            f"their addresses; set it back, or run `make down STACK={plan.stack}` first, which keeps the data"
+            f"their addresses; set it back, or run `redis-topologies down --stack {plan.stack}` first, which keeps the data"
         )
     for found in own_containers(plan, state):
         if found.name in planned and TEMPORARY_REPLICA in found.labels:
@@ -217,7 +221,10 @@ def _kept_data(plan: Plan, state: EngineState) -> Iterator[str]:
         and volume.name.removesuffix("-data") not in existing
         and volume.identity
     )
-    choices = f"change the spec to fit, or use another stack name, or delete the data: make down STACK={plan.stack} DATA=delete"
+    choices = (
+        "change the spec to fit, or use another stack name, or delete the data: "
+        f"redis-topologies down --stack {plan.stack} --data delete"
+    )
     is_up = any(found.labels.get(f"{LABEL_PREFIX}.shard", "0") != "0" for found in own_containers(plan, state))
     misfits = [_unreadable, of_more_databases] if is_up else [_of_another_shape, _unreadable, of_more_databases]
     for reason in sorted({reason for volume in kept for misfit in misfits for reason in misfit(plan, volume)}):

@@ -132,7 +132,7 @@ def _require_all_answer(stack: str, spec: Spec) -> None:
     if silent := [name for name, client in found.items() if isinstance(client, Unreachable)]:
         raise Unreachable(
             f"nodes move only while all hosts answer, and {' and '.join(silent)} does not. If the machine is lost for good: "
-            f"`scripts/hosts.py forget {silent[0]} --stack {stack}`. Nothing was changed"
+            f"`redis-topologies hosts forget {silent[0]} --stack {stack}`. Nothing was changed"
         )
 
 
@@ -149,13 +149,15 @@ def _require_lost(stack: str, spec: Spec, host: str, accept_loss: bool) -> None:
     alive = [node.name for node in observation.answering if access.inventory.node(node.name).docker_host == host]
     if alive or _answers(spec.hosts[host]):
         what = f"{', '.join(alive)} on it answers" if alive else "its Docker engine answers"
-        raise CheckFailed(f"host {host} is not lost: {what}. `scripts/hosts.py drain {host} --stack {stack}` moves its nodes")
+        raise CheckFailed(
+            f"host {host} is not lost: {what}. `redis-topologies hosts drain {host} --stack {stack}` moves its nodes"
+        )
     if accept_loss or accepts_loss(access.inventory):
         return
     if only := tuple(without_copy(observation, access.inventory, host)):
         raise CheckFailed(
             f"no other host that answers has the data of {', '.join(only)}, so the stack would go on without it. If the machine "
-            f"cannot be repaired: `scripts/hosts.py forget {host} --accept-loss --stack {stack}`. Nothing was changed"
+            f"cannot be repaired: `redis-topologies hosts forget {host} --accept-loss --stack {stack}`. Nothing was changed"
         )
 
 

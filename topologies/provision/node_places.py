@@ -113,7 +113,7 @@ def placement(
 def _left_data(stack: str, host: str) -> str:
     return (
         f"host {host} has data of nodes that do not run, and none moves without a running copy of its data: let {host} have "
-        f"nodes again, run `make up STACK={stack}`, then `scripts/hosts.py drain {host} --stack {stack}`"
+        f"nodes again, run `redis-topologies up --stack {stack}`, then `redis-topologies hosts drain {host} --stack {stack}`"
     )
 
 
@@ -121,12 +121,13 @@ def _problems(spec: Spec, stack: str, moved: Mapping[Place, str], away: Sequence
     if away:
         yield (
             f"nodes join, leave and move only while all hosts answer; undo that change, or wait for {' and '.join(away)}. If the "
-            f"machine is lost for good: `scripts/hosts.py forget {away[0]} --stack {stack}`"
+            f"machine is lost for good: `redis-topologies hosts forget {away[0]} --stack {stack}`"
         )
     for host in sorted({host for host in moved.values() if host not in spec.hosts}):
         yield (
-            f"host {host} is not in the spec any more and still has nodes: put it back, then run `scripts/hosts.py drain {host} "
-            f"--stack {stack}`, or `scripts/hosts.py forget {host} --stack {stack}` if the machine is lost for good"
+            f"host {host} is not in the spec any more and still has nodes: put it back, "
+            f"then run `redis-topologies hosts drain {host} "
+            f"--stack {stack}`, or `redis-topologies hosts forget {host} --stack {stack}` if the machine is lost for good"
         )
     if any(shard for shard, _ in moved) and not spec.replica_count:
         yield "nodes without a replica cannot move to another host, because their data would stay behind; add a replica first"

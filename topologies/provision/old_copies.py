@@ -61,7 +61,7 @@ def require_no_old_copies(stack: str, host: str, engine: Any) -> None:
     if found := _find(stack, {host: engine}):
         raise CheckFailed(
             f"host {host} has data of {', '.join(old.node.name for old in found)} from an earlier time, which may be the only "
-            f"copy. If nobody needs it, delete it there, then run `make up STACK={stack}`: "
+            f"copy. If nobody needs it, delete it there, then run `redis-topologies up --stack {stack}`: "
             f"docker volume rm {' '.join(old.volume for old in found)}"
         )
 

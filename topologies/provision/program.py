@@ -295,7 +295,7 @@ def _engines(stack: str, spec: Spec, absent: Collection[str]) -> dict[str, docke
     except Unreachable as error:
         if not spec.hosts:
             raise
-        raise Unreachable(f"{error}; `make up STACK={stack}` changes the other hosts meanwhile") from None
+        raise Unreachable(f"{error}; `redis-topologies up --stack {stack}` changes the other hosts meanwhile") from None
 
 
 def _with_kept_data(
@@ -347,7 +347,9 @@ def _refuse(stack: str, reasons: tuple[str, ...]) -> None:
 def _announce(plan: Plan, change: "ChangePreview") -> None:
     """Describe a change of topology; raises Refused when it must not be made."""
     losses = () if plan.spec.change.accept_loss else change.losses
-    override = (f"to continue all the same: pulumi config set change.accept_loss true --stack {plan.stack}",) if losses else ()
+    override = (
+        (f"to continue all the same: redis-topologies up --stack {plan.stack} --set change.accept_loss=true",) if losses else ()
+    )
     _refuse(plan.stack, (*change.problems, *losses, *override))
     for line in change.losses:
         pulumi.log.warn(f"change.accept_loss: {line}")

@@ -164,7 +164,8 @@ def require_same_machines(stack: str, state: StackState, hosts: Mapping[str, Hos
         if now != before and not docker_client(now).api.containers(all=True, filters=labels_of(stack)):
             raise CheckFailed(
                 f"host {name} is another machine now, and its containers are on the one at {before}. Set that address again, and "
-                f"give the new machine another name; `scripts/hosts.py drain {name} --stack {stack}` empties the old one. If it "
+                f"give the new machine another name; `redis-topologies hosts drain {name} --stack {stack}` empties "
+                "the old one. If it "
                 f"is lost for good, run `forget {name}` instead, then change the address"
             )
 

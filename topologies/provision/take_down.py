@@ -10,6 +10,7 @@ from typing import Any, Literal
 import docker
 from docker.errors import APIError, NotFound
 
+from topologies import PROGRAM
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
 from topologies.converge.temporary_replicas import temporary_primaries
@@ -21,7 +22,6 @@ from topologies.hosts.docker_client import docker_client, is_without_engine, use
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.migration.release import give_up, require_complete_source
-from topologies.package_commands import PROGRAM
 from topologies.provision.bring_up import finish, take_over_settings
 from topologies.provision.program_stacks import Created, created_by_program
 from topologies.provision.recovery import (
@@ -64,7 +64,7 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
             before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
             require_complete_source(stack)
             if data == "keep":
-                _require_files(stack, f"make down STACK={stack} DATA=delete")
+                _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
                 kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
             code = pulumi.run_in_terminal(["destroy", "--yes", *options], stack)
             if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.export(stack), engines, {stack: None}):
@@ -81,7 +81,7 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
             # A stack that was removed from the backend alone has left its containers and network.
             engines = open_engines(stack, StackState())
             remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
-        _handle_volumes(engines, home, stack, data, f"make down STACK={stack} DATA=delete")
+        _handle_volumes(engines, home, stack, data, f"redis-topologies down --stack {stack} --data delete")
     return ExitCode.OK
 
 
@@ -197,12 +197,14 @@ def _require_files(stack: str, give_up: str) -> None:
         observation = save_changes(fleet, access.inventory, observation, primaries)
     if newer := newer_replicas(observation, access.inventory):
         raise UsageError(
-            f"stack {stack} would start again with older data: {newer}. Promote a replica first: scripts/switchover.py --stack "
+            f"stack {stack} would start again with older data: {newer}. Promote a replica first: "
+            "redis-topologies switchover --stack "
             f"{stack} --takeover; or give the data up: {give_up}. Nothing was changed"
         )
     if lost := data_in_memory_only(observation) or _hidden_in_silence(Containers(access.inventory), observation):
         raise UsageError(
-            f"stack {stack} cannot keep its data when it stops: {lost}. Make a backup first (scripts/backup.py create --stack "
+            f"stack {stack} cannot keep its data when it stops: {lost}. "
+            "Make a backup first (redis-topologies backup create --stack "
             f"{stack}), or give the data up: {give_up}. Nothing was changed"
         )
 
@@ -235,7 +237,7 @@ def _handle_volumes(
     """
     names = volumes_of(engines, stack, owner)
     if names and data == "keep":
-        up = "pulumi up" if owner else f"make up STACK={stack}"
+        up = "pulumi up" if owner else f"redis-topologies up --stack {stack}"
         print(f"down: kept the volumes {', '.join(names)}; the next `{up}` uses them again")
         print(f"down: to delete them: {delete}")
         return

@@ -108,7 +108,7 @@ def plan_convergence(problems: Sequence[Problem], stack: str) -> RepairPlan:
 
 def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str:
     if isinstance(problem, UnreachableNode):
-        return f"{problem.text}. Start it: `make up STACK={stack}`"
+        return f"{problem.text}. Start it: `redis-topologies up --stack {stack}`"
     return (
         f"{problem.text}. Nothing is changed until they are apart: stop that node, or separate the two networks, then send "
         f"CLUSTER FORGET {problem.node_id} to every node of stack {stack}"
@@ -120,12 +120,13 @@ def _why_held_back(problem: RepairableProblem, stack: str, accept_loss: bool) ->
     if isinstance(problem, LibraryDifference) and problem.is_ambiguous:
         return f"{problem.text}. Load the right version with {problem.remedy}"
     if isinstance(problem, SlotsWithoutPrimary) and not problem.replicas:
-        return f"{problem.text}, and no replica of it answers. Bring one of them back: `make up STACK={stack}`"
+        return f"{problem.text}, and no replica of it answers. Bring one of them back: `redis-topologies up --stack {stack}`"
     if accept_loss:
         return None
     if isinstance(problem, SlotsWithoutPrimary):
         return (
-            f"{problem.text}. Bring it back (`make up STACK={stack}`), and nothing is lost. If it is gone for good, "
+            f"{problem.text}. Bring it back (`redis-topologies up --stack {stack}`), and nothing is lost. "
+            "If it is gone for good, "
             f"{CONSENT} promotes {problem.replicas[0][0]}; writes that only the old primary has are lost then"
         )
     if isinstance(problem, UnassignedSlots) and problem.lost_with:

@@ -73,7 +73,7 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
             last, deadline = now, time.monotonic() + QUIET_SECONDS
         if time.monotonic() > deadline:
             states = ", ".join(sorted({migration.state for migration in now})) or "none"
-            raise Undetermined(f"migrations of slots make no progress (states: {states}); look with scripts/status.py")
+            raise Undetermined(f"migrations of slots make no progress (states: {states}); look with redis-topologies status")
         keep_lock()
         time.sleep(POLL_SECONDS)
 

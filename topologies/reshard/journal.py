@@ -176,7 +176,7 @@ class Journal:
                 stack, seconds = self._inventory.stack, int(str(answer[2])) / 1000
                 raise Busy(
                     f"slots of stack {stack} are being moved by {answer[1]}. If that process is dead, its lock ends within "
-                    f"{seconds:.0f} s; then run `scripts/reshard.py resume --stack {stack}`"
+                    f"{seconds:.0f} s; then run `redis-topologies reshard resume --stack {stack}`"
                 )
             self._fields = {"journal": text(answer[1]), "open": text(answer[2])}
             state = _state(text(answer[1]), text(answer[2]), None)
@@ -286,7 +286,7 @@ class Journal:
             code, _, rest = str(reply).partition(" ")
             if any(words in str(reply) for words in NOT_SERVED):
                 raise Unreachable(
-                    f"the slot of the journal ({KEY}) is not served: {reply}; `scripts/repair.py --dry-run` says why"
+                    f"the slot of the journal ({KEY}) is not served: {reply}; `redis-topologies repair --dry-run` says why"
                 )
             if code not in ("MOVED", "ASK"):
                 raise reply

@@ -256,7 +256,7 @@ class KeyMover:
         if misplaced:
             raise CheckFailed(
                 f"{target.node.name} holds keys of slots {shorten(misplaced)} that it does not own. Moving these "
-                "slots there could bring deleted keys back, so nothing was moved. Run `scripts/repair.py "
+                "slots there could bring deleted keys back, so nothing was moved. Run `redis-topologies repair "
                 f"--stack {self._access.inventory.stack}` first"
             )
 

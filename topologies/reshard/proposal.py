@@ -129,11 +129,11 @@ def _refuse_unfinished(journal: Journal, cluster: ClusterSlots) -> None:
     if entry is not None:
         raise Unfinished(
             f"a move of slots in stack {stack}, started at {entry.since} by {entry.by}, has not ended. Run "
-            f"`scripts/reshard.py resume --stack {stack}` to continue it, or `abort` to leave slots where they are"
+            f"`redis-topologies reshard resume --stack {stack}` to continue it, or `abort` to leave slots where they are"
         )
     if cluster.open_marks:
         slots = shorten(slot for _, slot in cluster.open_marks)
         raise Unfinished(
             f"slots {slots} of stack {stack} are marked as moving. If nobody moves them now, "
-            f"`scripts/reshard.py resume --stack {stack}` finishes these moves"
+            f"`redis-topologies reshard resume --stack {stack}` finishes these moves"
         )

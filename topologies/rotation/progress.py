@@ -24,7 +24,7 @@ def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Itera
         return
     yield from deadlines(rotations, now)
     if not rotations.waiting or (rotations.ends and rotations.ends <= now):
-        command = f"scripts/rotate.py --stack {inventory.stack} --if-due"
+        command = f"redis-topologies rotate --stack {inventory.stack} --if-due"
         yield f"a rotation is not finished; unless one is running, continue it: `{command}`"
 
 
@@ -47,7 +47,9 @@ def authority_warning(inventory: Inventory, now: datetime) -> str | None:
     if now.timestamp() < renewal_time(begins, expires):
         return None
     is_from_folder = inventory.spec["tls"].get("ca")
-    how = "docs/guide/tls.md#change-the-authority" if is_from_folder else f"`scripts/rotate.py --stack {inventory.stack} ca`"
+    how = (
+        "docs/guide/tls.md#change-the-authority" if is_from_folder else f"`redis-topologies rotate --stack {inventory.stack} ca`"
+    )
     return f"the certificate authority expires on {day(expires)}, and all certificates with it; replace it before: {how}"
 
 

@@ -168,7 +168,8 @@ def _carry_out(stack: str, rotations: Rotations) -> None:
     if behind := [user for user, one in rotations.passwords.items() if user in logins and _is_behind(logins[user], one)]:
         raise CheckFailed(
             f"`pulumi up` of stack {stack} succeeded, but did not change the passwords of {', '.join(behind)} as the rotation "
-            f"asks. Check that it runs this stack's program, then continue with `scripts/rotate.py --stack {stack} --if-due`"
+            "asks. Check that it runs this stack's program, "
+            f"then continue with `redis-topologies rotate --stack {stack} --if-due`"
         )
 
 

@@ -85,6 +85,8 @@ def primary_name(access: Access, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> str:
         raise Unreachable(f"no node of stack {inventory.stack} answers: {failures[0]}")
     if primaries:
         raise CheckFailed(
-            f"stack {inventory.stack} has {len(primaries)} primaries: {', '.join(primaries)}; see scripts/status.py"
+            f"stack {inventory.stack} has {len(primaries)} primaries: {', '.join(primaries)}; see redis-topologies status"
         )
-    raise CheckFailed(f"stack {inventory.stack} has no primary that answers; see `scripts/status.py --stack {inventory.stack}`")
+    raise CheckFailed(
+        f"stack {inventory.stack} has no primary that answers; see `redis-topologies status --stack {inventory.stack}`"
+    )

@@ -89,7 +89,7 @@ def identity_problem(stack: str, node: NodeEntry, title: str) -> str | None:
     host, port = endpoint(node)
     return (
         f"the server at {host}:{port} is not {node.name} of stack {stack}: {reason}; nothing was written to it. "
-        f"Stop what listens there, or give the stack another network.port_base, then run `make up STACK={stack}`"
+        f"Stop what listens there, or give the stack another network.port_base, then run `redis-topologies up --stack {stack}`"
     )
 
 
@@ -201,7 +201,7 @@ class Link:
         if isinstance(error, redis.AuthenticationError | redis.ResponseError) and "max number of clients" not in str(error):
             return LoginRefused(
                 f"{where} refuses user {self._user} with this stack's password ({error}): another server answers there, "
-                f"or its users were changed; compare with `docker ps`, then run `make up STACK={self._stack}`"
+                f"or its users were changed; compare with `docker ps`, then run `redis-topologies up --stack {self._stack}`"
             )
         return _connection_problem(where, self.node.container, str(error))
 

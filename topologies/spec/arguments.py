@@ -69,7 +69,7 @@ class BackupSettingsArgs(TypedDict, total=False):
     time_zone: str
     """time zone of the schedules and of days, weeks, months"""
     rehearsal: str | None
-    """cron expression for rehearsals by `scripts/backup.py rehearse --if-due`"""
+    """cron expression for rehearsals by `redis-topologies backup rehearse --if-due`"""
     repository: str
     """volume (a Docker volume of the stack's own), a path of its host, s3:…, rest:…, sftp:…, azure:… or b2:…"""
     ca: str | None
@@ -245,7 +245,7 @@ class RestoreFromArgs(TypedDict, total=False):
 
 
 class RotationSettingsArgs(TypedDict, total=False):
-    """Nothing is replaced by itself: a schedule has to run `scripts/rotate.py --if-due`."""
+    """Nothing is replaced by itself: a schedule has to run `redis-topologies rotate --if-due`."""
 
     passwords: str | None
     """replace passwords that are older, for example 90d"""

@@ -23,7 +23,7 @@ def apply_overrides(document: YamlDocument, overrides: Mapping[str, str]) -> Non
 def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding]:
     parts = _path(name)
     if parts[0] == "hosts" and parts[2:] == ("drained",) and parts[1] not in (document.data.get("hosts") or {}):
-        return  # `hosts.py drain` has left it, and the host was removed from the file since
+        return  # `redis-topologies hosts drain` has left it, and the host was removed from the file since
     in_free_section = parts[0] in FREE_SECTIONS and len(parts) == 2
     if general_path(path_of(parts)) not in all_fields() and not in_free_section:
         yield _unknown(name)

@@ -1,4 +1,4 @@
-"""Docker hosts without which `make up` goes on, because they do not answer. It tells the Pulumi program by a variable."""
+"""Docker hosts without which `up` goes on, because they do not answer. It tells the Pulumi program by a variable."""
 
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping

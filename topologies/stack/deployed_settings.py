@@ -55,7 +55,8 @@ def refusal(stack: str, local: Settings, deployed: Deployed | None) -> str | Non
         return None
     return (
         f"stack {stack} was deployed with settings that {stack_config.GENERATED}/{stack_config.file_name(stack)} lacks "
-        f"({'; '.join(describe(changes))}), and this update would undo them; `make up STACK={stack}` takes them over"
+        f"({'; '.join(describe(changes))}), and this update would undo them; "
+        f"`redis-topologies up --stack {stack}` takes them over"
     )
 
 

@@ -251,12 +251,12 @@ class Access(_Frozen):
 def parse_access(outputs: dict[str, Any], stack: str) -> Access:
     """Read the outputs of a stack; raises InvalidInput when they are not an inventory that this release understands."""
     if "inventory" not in outputs or "credentials" not in outputs:
-        raise Unreachable(f"stack {stack} has no inventory output: it is not up; run `make up STACK={stack}`")
+        raise Unreachable(f"stack {stack} has no inventory output: it is not up; run `redis-topologies up --stack {stack}`")
     version = outputs["inventory"].get("schema_version")
     if version != SCHEMA_VERSION:
         raise InvalidInput(
             f"the inventory of stack {stack} has schema version {version}, this release reads {SCHEMA_VERSION}; "
-            f"run `make up STACK={stack}` with this release first"
+            f"run `redis-topologies up --stack {stack}` with this release first"
         )
     try:
         inventory = Inventory.model_validate(outputs["inventory"])

@@ -128,7 +128,9 @@ def load_connection(stack: str) -> dict[str, Any]:
     """The output `connection` of a stack, which has everything that an application needs."""
     found = other_stacks()[stack] if other_project.is_meant() else outputs(stack)
     if "connection" not in found:
-        raise Unreachable(f"the outputs of stack {stack} have no `connection`; run `make up STACK={stack}` once, which adds it")
+        raise Unreachable(
+            f"the outputs of stack {stack} have no `connection`; run `redis-topologies up --stack {stack}` once, which adds it"
+        )
     connection: dict[str, Any] = found["connection"]
     return connection
 
@@ -300,7 +302,7 @@ def error_of(text: str, stack: str) -> ToolkitError:
         name = os.environ.get(other_project.PULUMI_STACK, stack)
         return NoStack(f"there is no Pulumi stack {name} in {_backend()}; `pulumi stack ls` lists those of your program")
     if "no stack named" in text:
-        return NoStack(f"there is no stack {stack} in {_backend()}; run `make up STACK={stack}`")
+        return NoStack(f"there is no stack {stack} in {_backend()}; run `redis-topologies up --stack {stack}`")
     if "currently locked" in text or "Another update is currently in progress" in text:
         return Busy(f"another Pulumi process changes stack {stack}; wait until it has ended, then try again")
     return _backend_error(text, stack)

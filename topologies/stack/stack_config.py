@@ -151,11 +151,13 @@ def _settings_in(target: Path) -> dict[str, str]:
     except (OSError, UnicodeDecodeError, yaml.YAMLError) as error:
         reason = " ".join(str(error).split())
         raise InvalidInput(
-            f"{GENERATED}/{target.name} cannot be read: {reason}; delete it, and `make up` makes a new one"
+            f"{GENERATED}/{target.name} cannot be read: {reason}; delete it, and `redis-topologies up` makes a new one"
         ) from None
     config = (data or {}).get("config") or {} if isinstance(data or {}, Mapping) else None
     if not isinstance(config, Mapping):
-        raise InvalidInput(f"{GENERATED}/{target.name} is not a stack's configuration; delete it, and `make up` makes a new one")
+        raise InvalidInput(
+            f"{GENERATED}/{target.name} is not a stack's configuration; delete it, and `redis-topologies up` makes a new one"
+        )
     prefix = f"{PROJECT}:"
     own = {key.removeprefix(prefix): value for key, value in config.items() if key.startswith(prefix)}
     # Pulumi gives the program a mapping or a list as JSON.

@@ -90,7 +90,7 @@ def test_no_application_user_may_publish_on_the_channel_of_the_sentinels(data_no
     allowed = [user for user in users if data_node.may(user, f"PUBLISH {SENTINEL_CHANNEL} 1")]
     assert not allowed, (
         f"{data_node.name} lets {', '.join(allowed)} publish on {SENTINEL_CHANNEL}, which sentinels trust; leave that channel "
-        f"out of the rules under `users`, and run `make up STACK={inventory.stack}`"
+        f"out of the rules under `users`, and run `redis-topologies up --stack {inventory.stack}`"
     )
 
 

@@ -48,7 +48,7 @@ def test_a_repository_with_another_password_is_not_written_to(stack: Stack, acce
     key = tmp_path / "key"
     key.write_text(stack.script("backup", "export-key", text=PASSPHRASE).ok().output)
     stack.script("backup", "secret", "password", text="quite another one").ok().says("the former one is kept")
-    stack.script("backup", "create").failed(69).says("has another password", "scripts/backup.py secret password")
+    stack.script("backup", "create").failed(69).says("has another password", "redis-topologies backup secret password")
     stack.script("restore", "--replace").failed(69).says("has another password")
     stack.script("backup", "import-key", str(key), text=PASSPHRASE).failed(65).says("another repository password")
     stack.script("backup", "import-key", str(key), "--replace", text=PASSPHRASE).ok()

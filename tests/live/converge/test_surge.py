@@ -168,7 +168,8 @@ def test_what_an_interrupted_replacement_leaves_goes_with_the_next_command(
         stack.wait_promoted(whole, "node-3-1", 30)
         ledger.acknowledged |= fill(whole, "later").acknowledged
         stack.script("down").failed().says("left redis-", "node-3-3 as primary, whose data would be gone")
-        # Not plain `pulumi up`: a container that was made and not started yet is in the state, and only `make up` starts it.
+        # Not plain `pulumi up`: a container that was made and not started yet is in the state, and only `redis-topologies up`
+        # starts it.
         stack.script("up", seconds=600).ok().says("which stood in for the time of the replacement")
         access = stack.access()
         stack.wait_healthy(access, 60)

@@ -16,8 +16,8 @@ from tests.live.accidents import Accident, Subject, disconnects, docker, removes
 from tests.live.harness import build_image, throw_away_stack
 from tests.live.ledger import fill, lost, wait_until_durable
 from tests.live.programs import IMAGE, Program, own_backend, removed_at_the_end
+from topologies import PROGRAM
 from topologies.health.observation import observe
-from topologies.package_commands import PROGRAM
 from topologies.stack.inventory import parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -75,7 +75,7 @@ IN_A_PROGRAM: dict[str, Accident] = {
 def running(spec: dict[str, Any], folder: Path, config: pytest.Config) -> Iterator[Subject]:
     with throw_away_stack("accident", {**SMALL, **spec}, folder, config) as stack:
         stack.script("up").ok()
-        yield Subject(stack.access(), stack.env, f"scripts/status.py --stack {stack.name}")
+        yield Subject(stack.access(), stack.env, f"redis-topologies status --stack {stack.name}")
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""Proof that `make verify` can fail: what it asserts is broken by hand, one thing at a time, and it names just that.
+"""Proof that `redis-topologies verify` can fail: what it asserts is broken by hand, one thing at a time, and it names just that.
 
 Everything is put back, and the stack is green again at the end.
 """
@@ -30,7 +30,7 @@ def access(stack: Stack) -> Access:
 
 
 def verify(stack: Stack, code: int) -> dict[str, Any]:
-    """What `scripts/verify.py --json` says."""
+    """What `redis-topologies verify --json` says."""
     result = stack.script("verify", "--json")
     if not result.output:
         raise AssertionError(result.told())
@@ -139,7 +139,7 @@ def test_a_stack_whose_nodes_are_all_stopped_is_not_up(stack: Stack, access: Acc
     containers = [stack.container(node.name) for node in access.inventory.nodes]
     for container in containers:
         container.kill()
-    stack.script("verify").failed(NOT_UP).says("is not up", f"make up STACK={stack.name}")
+    stack.script("verify").failed(NOT_UP).says("is not up", f"redis-topologies up --stack {stack.name}")
 
 
 def test_a_stack_without_outputs_is_not_up(stack: Stack) -> None:

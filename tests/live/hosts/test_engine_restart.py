@@ -59,7 +59,7 @@ def answers() -> str:
 
 
 def restart(how: signal.Signals) -> None:
-    """End the engine and start it again as `make up` does."""
+    """End the engine and start it again as `redis-topologies up` does."""
     foreign = others()
     assert not foreign, foreign
     pid = engine_process()

@@ -24,7 +24,7 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
 
 def test_up_asks_for_a_common_swarm_first(stack: Stack) -> None:
     stack.script("hosts", "check").failed(ExitCode.MISSED).says("the hosts have no common swarm")
-    stack.script("up").failed().says("the hosts need a common swarm for their network", "scripts/hosts.py join")
+    stack.script("up").failed().says("the hosts need a common swarm for their network", "redis-topologies hosts join")
 
 
 def test_one_command_joins_the_hosts_and_one_brings_the_stack_up(stack: Stack) -> None:

@@ -174,7 +174,7 @@ def comes_up_after_all(stack: Stack) -> Access:
     [pytest.param(ONE_STATE_WRITE, id="make-up"), pytest.param({}, id="pulumi-up", marks=pytest.mark.full)],
 )
 def test_a_pulumi_killed_in_the_middle_of_an_update_is_repaired_by_the_next_up(stack: Stack, variables: dict[str, str]) -> None:
-    """The first `make up` of a stack leaves nothing in Pulumi's state when it is killed."""
+    """The first `redis-topologies up` of a stack leaves nothing in Pulumi's state when it is killed."""
     stack.extra_env.update(variables)
     process = start_up(stack)
     wait_for_first_container(stack, process)
@@ -240,7 +240,7 @@ def test_a_wrong_passphrase_is_said_to_be_wrong(standing: Stack) -> None:
 def test_a_stack_that_does_not_exist_is_named(standing: Stack, script: str) -> None:
     name = f"{PREFIX}nobody"
     result = run([sys.executable, f"scripts/{script}.py", "--stack", name], standing.env)
-    result.failed(UNREACHABLE).says(f"no stack {name}", f"make up STACK={name}")
+    result.failed(UNREACHABLE).says(f"no stack {name}", f"redis-topologies up --stack {name}")
 
 
 @pytest.mark.parametrize("script", ["up", "down"])

@@ -1,4 +1,4 @@
-"""A cluster is broken by hand in each way that `scripts/repair.py` knows, and repaired; no acknowledged write may be lost.
+"""A cluster is broken by hand in each way that `redis-topologies repair` knows, and repaired; no acknowledged write may be lost.
 
 Before each repair the dry run has to say the same and change nothing.
 """

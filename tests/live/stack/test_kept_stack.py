@@ -51,7 +51,9 @@ def test_a_clone_without_the_settings_is_refused_by_pulumi_and_gets_them_from_up
     stack.stack_file.unlink()
     config(stack, "set", "spec", str(stack.spec))
     config(stack, "set", "tls", "required")
-    stack.up().failed().says("was deployed with settings", f"users.reports: {REPORTS}", f"make up STACK={stack.name}")
+    stack.up().failed().says(
+        "was deployed with settings", f"users.reports: {REPORTS}", f"redis-topologies up --stack {stack.name}"
+    )
     stack.stack_file.unlink()
     stack.script("up").ok().says("taken over from the deployed stack: tls: required")
     assert stack.outputs() == before

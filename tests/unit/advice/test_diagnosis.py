@@ -127,7 +127,7 @@ def test_one_shard_carries_most_of_the_load() -> None:
     others = [node(name, get=CommandUse(90_000, 4.3, FAST)) for name in ("node-1-1", "node-3-1")]
     (advice,) = judged(shard(*USERS), others[0], busy, others[1], topology="cluster").advice
     assert advice.headline == "node-2-1 carries 71% of the load of 3 shards"
-    assert advice.command == "scripts/reshard.py --stack shop --weights node-2-1=0.47"
+    assert advice.command == "redis-topologies reshard --stack shop --weights node-2-1=0.47"
 
 
 def test_a_hot_slot() -> None:

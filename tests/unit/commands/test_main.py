@@ -9,11 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from topologies import __version__
-from topologies.commands._command import exit_code, in_own_words
+from topologies import PROGRAM, __version__
+from topologies.commands._command import exit_code
 from topologies.commands.main import COMMANDS, GROUPS, app, load
 from topologies.errors import ExitCode
-from topologies.package_commands import PROGRAM
 from topologies.paths import PROJECT_FOLDER
 from topologies.stack import other_project
 
@@ -39,33 +38,6 @@ def test_examples_use_options_that_exist(name: str, example: str) -> None:
     commands = (command, *getattr(command, "commands", {}).values())
     known = {option for one in commands for param in one.params for option in param.opts}
     assert {word for word in shlex.split(example) if word.startswith("--")} <= known | {"--help"}
-
-
-@pytest.mark.parametrize(
-    ("message", "own"),
-    [
-        ("run `make up STACK=cluster`", "run `redis-topologies up --stack cluster`"),
-        ("see `make cli STACK=c NODE=node-1`", "see `redis-topologies cli --stack c --node node-1`"),
-        ("`scripts/metrics_config.py --stack c`; try again", "`redis-topologies metrics-config --stack c`; try again"),
-        ("look with scripts/status.py", "look with redis-topologies status"),
-    ],
-)
-def test_messages_name_the_commands_that_the_user_has(monkeypatch: pytest.MonkeyPatch, message: str, own: str) -> None:
-    assert in_own_words(message) == message
-    monkeypatch.setattr(sys, "argv", [f"/usr/bin/{PROGRAM}"])
-    assert in_own_words(message) == own
-
-
-def test_a_stack_of_another_program_is_brought_up_by_that(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "argv", [PROGRAM])
-    monkeypatch.setenv(other_project.PROJECT, "/srv/shop")
-    assert (
-        in_own_words("it is not up; run `make up STACK=shop-dev-cache`.")
-        == "it is not up; run `redis-topologies up --project /srv/shop`."
-    )
-    accept = "to continue: pulumi config set change.accept_loss true --stack shop-dev-cache"
-    assert in_own_words(accept) == 'to continue: change={"accept_loss": True}'
-    assert in_own_words("pulumi config set memory.maxmemory '2gb' --stack a") == 'memory={"maxmemory": "2gb"}'
 
 
 @pytest.mark.parametrize(("line", "found"), [("sta", "status"), ("status --st", "--stack"), ("drill r", "run"), ("sta --st", "")])

@@ -1,4 +1,4 @@
-"""The pure parts of the suite of `make verify` and of its script."""
+"""The pure parts of the suite of `redis-topologies verify` and of its script."""
 
 import json
 import os

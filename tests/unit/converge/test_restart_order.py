@@ -140,7 +140,7 @@ def test_when_all_nodes_stop_replicas_keep_nothing_that_is_in_memory_only() -> N
 
 @pytest.mark.parametrize(("log", "link_up", "is_newer"), [(False, False, True), (True, False, False), (False, True, False)])
 def test_a_primary_that_is_away_would_bring_its_old_snapshot_back(log: bool, link_up: bool, is_newer: bool) -> None:
-    """`make down` and `make up` lost what had been written since the last snapshot of a crashed primary."""
+    """`down` and `up` lost what had been written since the last snapshot of a crashed primary."""
 
     def follower(state: NodeState) -> NodeState:
         assert state.info is not None and state.replication is not None
@@ -156,7 +156,7 @@ def test_a_primary_that_is_away_would_bring_its_old_snapshot_back(log: bool, lin
 
 
 def test_a_replica_whose_primary_is_away_may_have_the_only_copy() -> None:
-    """`make down` said that it keeps the data of a stack whose primary had crashed: its replicas had it in memory alone."""
+    """`down` said that it keeps the data of a stack whose primary had crashed: its replicas had it in memory alone."""
 
     def lost(link_up: bool) -> str | None:
         replica = replicated(REPLICATION)["node-2"]

@@ -23,7 +23,7 @@ STACK = inventory_of("standalone", tls="required")
             365,
             10,
             StackState.OK,
-            "the certificate of node-1 will expire on 1970-01-11 00:00 UTC; renew with `make up STACK=shop`",
+            "the certificate of node-1 will expire on 1970-01-11 00:00 UTC; renew with `redis-topologies up --stack shop`",
         ),
         (365, -1, StackState.DOWN, "the certificate of node-1 expired on"),
         (365, 400, StackState.DOWN, "the certificate of node-1 will be valid from 1970-02-05 00:00 UTC on"),

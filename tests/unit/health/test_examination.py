@@ -53,7 +53,9 @@ def test_a_url_that_leads_to_a_replica_is_a_problem_of_plain_replication_alone(e
 def test_a_repair_sets_servers_back_and_leaves_containers_to_up(examine):
     both = plan_convergence(examine(REPLICATION, replicated(REPLICATION), [NO_LOG], [NO_RESTART]).problems, "shop")
     assert [step.stage for step in both.steps] == ["converge"]
-    assert both.held_back == ("node-1: restart policy is no, declared unless-stopped. What helps: make up STACK=shop",)
+    assert both.held_back == (
+        "node-1: restart policy is no, declared unless-stopped. What helps: redis-topologies up --stack shop",
+    )
     assert plan_convergence(examine(REPLICATION, replicated(REPLICATION), [], [NO_RESTART]).problems, "shop").steps == ()
 
 

@@ -200,7 +200,7 @@ def test_a_return_that_fails_before_writes_move_leaves_the_stack_open(returning:
 def test_a_return_does_not_delete_what_only_the_source_holds(returning: Return) -> None:
     """The stack has lost a shard, or was made anew; applications may delete a few keys."""
     returning.lost = 101
-    with pytest.raises(HoldsData, match=r"101 of 1,000 keys are at 10.*make down STACK=shop DATA=delete"):
+    with pytest.raises(HoldsData, match=r"101 of 1,000 keys are at 10.*redis-topologies down --stack shop --data delete"):
         go_back()
     assert "copied" not in returning.done
     cut_over.remove_relays.assert_called_with("shop", cut_over.FROM_STACK)  # type: ignore[attr-defined]

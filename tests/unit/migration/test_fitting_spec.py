@@ -1,4 +1,4 @@
-"""The spec that `migrate.py plan` writes for a source."""
+"""The spec that `redis-topologies migrate plan` writes for a source."""
 
 from dataclasses import replace
 from typing import Any

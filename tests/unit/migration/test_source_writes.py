@@ -62,7 +62,10 @@ class Users:
     [
         ("user shop on #1f ~* +@all -@write", []),
         ("user shop on #1f ~* +@all", ["user shop on #1f ~* +@all"]),  # after a restart
-        ("user shop on #2e ~* +@all", ["user shop on #2e ~* +@all"]),  # after a rotation of passwords, or `make up` of a stack
+        (
+            "user shop on #2e ~* +@all",
+            ["user shop on #2e ~* +@all"],
+        ),  # after a rotation of passwords, or `redis-topologies up` of a stack
         ("user shop off #1f ~* +@all", []),
         ("user shop on #1f ~* +@all -@write +set", ["user shop on #1f ~* +@all -@write +set"]),
         (f"user {OWN_USER} on #3d ~* +@all", []),  # of a return that was killed

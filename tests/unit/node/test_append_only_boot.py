@@ -152,7 +152,7 @@ def test_a_primary_without_its_log_does_not_start_while_the_data_exists(
 def test_a_primary_that_stayed_down_does_not_bring_its_old_state_to_replicas(
     restart: str, log: str, waits: bool, tmp_path: Path
 ) -> None:
-    """As seen: `make up` started a killed primary without any file, and its replicas copied that."""
+    """As seen: `redis-topologies up` started a killed primary without any file, and its replicas copied that."""
     data, shared = tmp_path / "data", tmp_path / "shared"
     data.mkdir()
     shared.mkdir()

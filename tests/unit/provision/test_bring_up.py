@@ -1,4 +1,4 @@
-"""What `make up` does before Pulumi runs."""
+"""What `redis-topologies up` does before Pulumi runs."""
 
 import pytest
 

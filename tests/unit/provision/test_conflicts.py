@@ -179,7 +179,7 @@ def test_kept_data_with_another_shard_count_is_refused_with_the_choices() -> Non
     plan = plan_of()
     (problem,) = problems(plan, engine_with(plan, volumes=kept(plan, shards="5")))
     assert "it was written with 5 shards, the spec says 3" in problem
-    assert problem.endswith("make down STACK=shop DATA=delete")
+    assert problem.endswith("redis-topologies down --stack shop --data delete")
 
 
 def test_kept_data_of_a_newer_engine_is_refused() -> None:
@@ -286,7 +286,7 @@ def test_hosts_in_one_swarm_take_a_plan_and_others_are_told_to_join() -> None:
     plan = plan_of("cluster", tls="required", hosts=HOSTS)
     assert problems(plan, *hosts_with(plan)) == ()
     (without,) = problems(plan, *hosts_with(plan, b={"swarm": ""}))
-    assert "b manages none; run scripts/hosts.py join --stack shop" in without
+    assert "b manages none; run redis-topologies hosts join --stack shop" in without
     (headless,) = problems(plan, *hosts_with(plan, b={"swarm": "", "lacks_leader": True}))
     assert "the swarm has no leader" in headless
     (different,) = problems(plan, *hosts_with(plan, b={"swarm": "s2"}))
@@ -306,7 +306,7 @@ def test_a_port_is_taken_only_on_the_host_where_the_node_runs() -> None:
 def test_an_image_that_one_host_lacks_is_a_problem_of_that_host() -> None:
     plan = plan_of("cluster", tls="required", hosts=HOSTS)
     (missing,) = problems(plan, *hosts_with(plan, c={"images": {}, "address": "ssh://c"}))
-    assert "is not on the Docker engine at ssh://c; `make up STACK=shop` copies it there" in missing
+    assert "is not on the Docker engine at ssh://c; `redis-topologies up --stack shop` copies it there" in missing
 
 
 def test_ports_of_the_backup_agent_and_its_file_servers_are_looked_at_where_they_are_published() -> None:

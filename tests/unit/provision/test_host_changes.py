@@ -64,7 +64,7 @@ def test_the_machine_with_the_backup_agent_is_given_up_for_this_one(monkeypatch:
 
 @pytest.mark.parametrize(
     ("replicas", "silent", "error", "reason"),
-    [(2, None, InvalidInput, "which is drained"), (1, "c", Unreachable, "c does not. .*hosts.py forget c")],
+    [(2, None, InvalidInput, "which is drained"), (1, "c", Unreachable, "c does not. .*redis-topologies hosts forget c")],
 )
 def test_a_host_that_cannot_be_emptied_now_is_not_noted_as_drained(
     monkeypatch: pytest.MonkeyPatch, replicas: int, silent: str | None, error: type[Exception], reason: str

@@ -44,7 +44,7 @@ def test_a_drained_host_that_is_empty_is_not_missed() -> None:
 
 def test_a_lost_host_is_missed_until_it_is_forgotten() -> None:
     (problem,) = placement(spec(DRAINED), "shop", BEFORE, absent=["a"]).problems
-    assert "`scripts/hosts.py forget a --stack shop`" in problem
+    assert "`redis-topologies hosts forget a --stack shop`" in problem
     found = placement(spec(DRAINED), "shop", BEFORE, absent=["a"], forgotten=["a"])
     assert (found.problems, found.moved_from, "a" in found.places.values()) == ((), {}, False)
 

@@ -17,7 +17,7 @@ FORMER = next(host for host in "abc" if host != MOVED.docker_host)
 
 
 def test_volumes_that_the_next_up_uses_again_are_no_old_copies() -> None:
-    """A host may have been away when the stack was brought up for the first time after `make down`."""
+    """A host may have been away when the stack was brought up for the first time after `redis-topologies down`."""
     kept = {host: [node.volume for node in SHOP.nodes if node.docker_host == host] for host in "abc"}
     assert list(old_copies(SHOP, kept)) == []
     assert list(old_copies(SHOP, {FORMER: ["redis-shop-node-9-1-data", "redis-shop-config"]})) == []

@@ -5,11 +5,9 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import formed, inventory_of, observed, primary, silent
-from topologies import providers
 from topologies.converge import scaling, without_hosts
 from topologies.converge.converge import ConvergeResult
 from topologies.converge.leaving_nodes import Change
-from topologies.errors import CheckFailed
 from topologies.health import examination
 from topologies.health.observation import NodeState
 from topologies.providers import ConvergenceProvider, CredentialsProvider, change_of
@@ -125,17 +123,6 @@ def test_a_stack_under_another_name_would_start_without_its_data() -> None:
     assert "shop-dev-cache cannot become shop-prod-cache" in failure.reason
     for before in ({}, {"users": ["app"]}, inputs):  # new, made by the previous release, unchanged
         assert check(before, inputs).failures == []
-
-
-def test_errors_of_an_update_name_the_commands_of_an_installed_package(monkeypatch: pytest.MonkeyPatch) -> None:
-    @providers.with_own_commands
-    def fail() -> None:
-        raise CheckFailed("node-1 does not answer; run `make up STACK=shop-dev-cache`")
-
-    for is_checkout, command in ((True, "make up STACK=shop-dev-cache"), (False, "redis-topologies up")):
-        monkeypatch.setattr(providers, "IS_CHECKOUT", is_checkout)
-        with pytest.raises(CheckFailed, match=f"run `{command}`"):
-            fail()
 
 
 def test_a_stack_of_an_earlier_release_learns_its_pulumi_stack_without_a_convergence(monkeypatch):

@@ -1,4 +1,4 @@
-"""`make down` removes what carries the labels of the stack, whatever its names are."""
+"""`redis-topologies down` removes what carries the labels of the stack, whatever its names are."""
 
 import io
 import os
@@ -178,7 +178,7 @@ def test_a_name_without_a_spec_is_a_mistake(engine: Engine) -> None:
 def test_nobody_starts_or_removes_nodes_while_a_restore_exchanges_their_files(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """`make up` starts what is stopped: servers would load half of the files, and write to the others."""
+    """`redis-topologies up` starts what is stopped: servers would load half of the files, and write to the others."""
     monkeypatch.setattr(stack_config, "create", lambda _: False)
     monkeypatch.setattr(bring_up, "_provide_images", lambda _: engine.done.append("images"))
     with alone("cluster", RESTORE):
@@ -191,7 +191,7 @@ def test_nobody_starts_or_removes_nodes_while_a_restore_exchanges_their_files(
 def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_are_gone(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """After `make down`, `make down DATA=delete` was refused by such hosts."""
+    """After `redis-topologies down`, `redis-topologies down --data delete` was refused by such hosts."""
     used: list[str | None] = []
 
     def connect(_: str) -> Engine:
@@ -212,7 +212,7 @@ def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_ar
 def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     accepts_loss: bool, engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Of a stack with persistence.policy none, `make down` said that its data volumes are kept: they were empty."""
+    """Of a stack with persistence.policy none, `redis-topologies down` said that its data volumes are kept: they were empty."""
     inventory = inventory_of("standalone", change={"accept_loss": accepts_loss})
     seen = observed(inventory, {"node-1": NodeState("node-1", info=server(keys=5), forgets_at_stop=True)})
 
@@ -230,7 +230,7 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     if accepts_loss:
         assert take_down("cluster", "keep") == ExitCode.OK
     else:
-        with pytest.raises(UsageError, match=r"5 keys to disk .* DATA=delete\. Nothing was changed"):
+        with pytest.raises(UsageError, match=r"5 keys to disk .* --data delete\. Nothing was changed"):
             take_down("cluster", "keep")
         assert engine.done == []
         assert take_down("cluster", "delete") == ExitCode.OK
@@ -255,7 +255,7 @@ def test_a_server_that_hangs_may_have_data_that_no_volume_has(engine: Engine, mo
 def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It has no volume that stays. An interrupted update had left it, and the shard's other nodes stopped before `make down`."""
+    """It has no volume that stays. An interrupted update had left it, and the shard's other nodes stopped before `down`."""
     inventory = inventory_of("replication", replicas=1)
     files = {"redis-shop-node-3": "port 6379\n", "redis-shop-node-4": "replicaof 10.0.0.1 6379\n"}
 

@@ -165,7 +165,7 @@ def test_slots_of_a_silent_node_are_never_given_away() -> None:
     states[THREE] = silent(THREE)  # nobody else has noticed: the cluster reaches it, we do not
     assert found(picture(states)) == ["silent"]
     assert plan(picture(states)).steps == ()
-    assert "make up STACK=shop" in plan(picture(states)).held_back[0]
+    assert "redis-topologies up --stack shop" in plan(picture(states)).held_back[0]
 
 
 def test_slots_whose_last_copy_is_gone_are_given_away_only_with_consent() -> None:
@@ -281,4 +281,6 @@ def test_a_server_that_hangs_is_started_again_first_and_without_consent() -> Non
     assert [(step.stage, step.restart) for step in proposed.steps] == [("restart", "node-1-2")]
     assert "it hangs" in seen.problems[0].text
     assert not any("node-1-2" in reason for reason in proposed.held_back)
-    assert any("make up STACK=shop" in reason for reason in proposed.held_back), "the other silent node is the user's to start"
+    assert any("redis-topologies up --stack shop" in reason for reason in proposed.held_back), (
+        "the other silent node is the user's to start"
+    )

@@ -13,7 +13,7 @@ from topologies.stack.inventory import Inventory, Login
 NOW = datetime(2026, 12, 18, 12, tzinfo=UTC)
 LATER = NOW + timedelta(hours=1)
 PEM = "-----BEGIN CERTIFICATE-----\n…\n-----END CERTIFICATE-----\n"
-CONTINUE = "a rotation is not finished; unless one is running, continue it: `scripts/rotate.py --stack shop --if-due`"
+CONTINUE = "a rotation is not finished; unless one is running, continue it: `redis-topologies rotate --stack shop --if-due`"
 
 
 def inventory(valid: int = 1, authorities: int = 1, folder: str | None = None) -> Inventory:
@@ -48,7 +48,7 @@ def test_without_a_rotation_there_is_nothing_to_say() -> None:
 
 
 @pytest.mark.parametrize(
-    ("folder", "how"), [(None, "`scripts/rotate.py --stack shop ca`"), ("/pki", "docs/guide/tls.md#change-the-a")]
+    ("folder", "how"), [(None, "`redis-topologies rotate --stack shop ca`"), ("/pki", "docs/guide/tls.md#change-the-a")]
 )
 def test_an_authority_that_expires_soon_has_to_be_replaced_because_up_cannot_renew_certificates_beyond_it(
     folder: str | None, how: str

@@ -379,7 +379,7 @@ def test_rules_of_users_are_text_whatever_yaml_thinks_of_them() -> None:
 
 
 def test_the_mark_of_a_drained_host_means_nothing_once_the_host_is_gone() -> None:
-    """`hosts.py drain a` sets it, and then the host is removed from the file."""
+    """`redis-topologies hosts drain a` sets it, and then the host is removed from the file."""
     assert parse_spec("topology: cluster\n", {"hosts.a.drained": "true"}).spec == parse_spec("topology: cluster\n").spec
     hosts = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abcd", start=1)}
     spec = parse_spec(json.dumps({"topology": "cluster", "tls": "required", "hosts": hosts}), {"hosts.a.drained": "true"}).spec

@@ -25,7 +25,7 @@ from topologies.stack.pulumi import NoStack, changes, error_of, exit_code, query
             "made with another passphrase",
         ),
         ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", Unreachable, "source env.sh"),
-        ("error: no stack named 'cluster' found", NoStack, "make up STACK=cluster"),
+        ("error: no stack named 'cluster' found", NoStack, "redis-topologies up --stack cluster"),
         ("error: the stack is currently locked by 1 lock(s). Either wait", Busy, "wait until it has ended"),
         ("error: failed to load checkpoint: EOF", Busy, "?metadata=skip"),
         ("error: could not open bucket s3://x", Unreachable, "does not answer"),

@@ -41,20 +41,22 @@ def judge(
     problems += _failing_steps(agent)
     limit = settings.objectives.rpo_seconds
     if success and is_ahead(datetime.fromtimestamp(success["at"], UTC), now):
-        problems.append(f"the clock went back: {success['id']} is dated later than now; scripts/backup.py create --stack {stack}")
+        problems.append(
+            f"the clock went back: {success['id']} is dated later than now; redis-topologies backup create --stack {stack}"
+        )
     if limit and success and now.timestamp() - success["at"] > limit:
         problems.append(f"the newest backup is {age(now, success['at'])} old, backup.objectives.rpo_seconds is {limit:g}")
     lines, overdue = _rehearsal(
         settings, status.get("last_rehearsal"), AgentState.of_data(agent).since, now, zone or settings.zone
     )
     parts += lines
-    problems += [f"{why}: run scripts/backup.py rehearse --stack {stack}" for why in overdue]
+    problems += [f"{why}: run redis-topologies backup rehearse --stack {stack}" for why in overdue]
     for kind in ("verification", "rehearsal"):
         last = status.get(f"last_{kind}")
         if last and last["state"] != "passed":
             problems.append(f"the last {kind} failed: {last['reason']}")
     if success and not status.get("exported"):
-        hints.append(f"nobody can read the backups without this machine: scripts/backup.py export-key --stack {stack}")
+        hints.append(f"nobody can read the backups without this machine: redis-topologies backup export-key --stack {stack}")
     return BackupHealth(", ".join(parts), tuple(problems), tuple(hints))
 
 

@@ -51,7 +51,7 @@ def agent_problem(inventory: Inventory) -> str:
 
 def _read_notes(stack: str) -> list[dict[str, Any]]:
     """The notes of jobs, of the agent and of its archive. Raises Unreachable unless the agent has started."""
-    name, remedy = agent_container(stack), f"`make up STACK={stack}`"
+    name, remedy = agent_container(stack), f"`redis-topologies up --stack {stack}`"
     client = docker_client(LOCAL_HOST, ANSWER_SECONDS)
     try:
         container = client.containers.get(name)

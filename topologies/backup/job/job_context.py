@@ -220,7 +220,7 @@ class JobContext:
     def access(self) -> Access:
         """The running stack; raises Unreachable when the request came without one."""
         if not self.request.get("inventory"):
-            raise Unreachable(f"stack {self.stack} is not up; run `make up STACK={self.stack}`")
+            raise Unreachable(f"stack {self.stack} is not up; run `redis-topologies up --stack {self.stack}`")
         inventory = Inventory.model_validate(self.request["inventory"])
         return Access(inventory=inventory, credentials=Credentials.of(self.request["passwords"]))
 
@@ -228,8 +228,9 @@ class JobContext:
         """Raises Unreachable when this stack has no repository password."""
         if not self.home.password_file.exists():
             raise Unreachable(
-                f"stack {self.stack} has no backup yet: there is no repository password. `scripts/backup.py create` makes one; "
-                "for a repository that exists, store its password first: scripts/backup.py secret password"
+                f"stack {self.stack} has no backup yet: there is no repository password. "
+                "`redis-topologies backup create` makes one; "
+                "for a repository that exists, store its password first: redis-topologies backup secret password"
             )
 
     def require_repository(self) -> None:

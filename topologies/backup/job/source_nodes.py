@@ -92,7 +92,7 @@ def choose_sources(
             _refuse_unreadable_shard(inventory, {node.shard for node in primaries}, reports)
     elif len(primaries) != 1:
         names = ", ".join(node.name for node in primaries) or "none"
-        raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names}); see scripts/status.py")
+        raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names}); see redis-topologies status")
     ordered = sorted(primaries, key=lambda node: (node.shard, node.member))
     return tuple(_source(number, node, known, inventory, prefer, max_lag_seconds) for number, node in enumerate(ordered, start=1))
 
@@ -104,7 +104,9 @@ def slots_served(reports: NodeReports) -> tuple[Slots, ...]:
     """
     primaries = {name: one for name, one in reports.items() if isinstance(one, NodeReport) and one.link.role == "primary"}
     if moving := sorted(name for name, one in primaries.items() if one.has_open_slots):
-        raise CheckFailed(f"slots of {', '.join(moving)} are moving; make a backup when that has ended (scripts/reshard.py)")
+        raise CheckFailed(
+            f"slots of {', '.join(moving)} are moving; make a backup when that has ended (redis-topologies reshard)"
+        )
     return tuple(sorted(one.slots for one in primaries.values() if one.slots))
 
 

@@ -191,7 +191,7 @@ def choose_archive(known: Mapping[str, Sequence[NodeArchive]], own: str, moment:
     if len(having) > 1:
         raise InvalidInput(
             f"{format_second(moment)} is in the archives of several stacks with this name; choose one by its owner: "
-            f"scripts/archive.py restore --owner {' or '.join(owner or repr('') for owner in having)}"
+            f"redis-topologies archive restore --owner {' or '.join(owner or repr('') for owner in having)}"
         )
     return next(iter(having or known), "")
 

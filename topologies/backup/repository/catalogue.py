@@ -105,7 +105,7 @@ def find(known: Iterable[BackupEntry], name: str) -> BackupEntry:
     listed = ", ".join(entry.id for entry in good[-5:]) or "none yet"
     if name == LATEST:
         if not good:
-            raise InvalidInput("there is no complete backup; make one with scripts/backup.py create")
+            raise InvalidInput("there is no complete backup; make one with redis-topologies backup create")
         return good[-1]
     matching = [entry for entry in every if entry.id.startswith(name)]
     if len(matching) != 1:

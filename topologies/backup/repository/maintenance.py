@@ -139,14 +139,16 @@ def _checks(job: JobContext, read_data: bool) -> Iterator[Check]:
     complete = [entry for entry in entries if entry.is_restorable]
     damaged = {entry.id: why for entry in complete if (why := job.damage(entry))}
     against = "; ".join(f"{name} is damaged: {why}" for name, why in damaged.items())
-    yield Check("whole", not damaged, against or "no backup is known to be damaged", "scripts/backup.py create, then verify")
+    yield Check(
+        "whole", not damaged, against or "no backup is known to be damaged", "redis-topologies backup create, then verify"
+    )
     yield _newest(job, [entry for entry in complete if entry.id not in damaged])
     proven = [entry for entry in complete if entry.is_proven and entry.id not in damaged]
     text = f"{proven[-1].id} was verified" if proven else "no sound backup was ever verified"
-    yield Check("verified", bool(proven), text, "scripts/backup.py verify latest")
+    yield Check("verified", bool(proven), text, "redis-topologies backup verify latest")
     exported = job.home.status().get("exported")
     text = "the key was exported" if exported else "nobody can read these backups without the volume of this machine"
-    yield Check("key", bool(exported), text, "scripts/backup.py export-key")
+    yield Check("key", bool(exported), text, "redis-topologies backup export-key")
 
 
 def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
@@ -159,13 +161,13 @@ def _archive(job: JobContext, arguments: tuple[str, ...]) -> Check:
     try:
         repository = archive_repository(job)
         if not repository.exists():
-            return Check("archive", False, "it has no repository yet", "does the backup agent run? scripts/status.py")
+            return Check("archive", False, "it has no repository yet", "does the backup agent run? redis-topologies status")
         _check_repository(repository, arguments)
         found = restorable(ArchiveRepository(repository, job.stack, job.owner).load().archives.values())
     except ToolkitError as error:
         return Check("archive", False, str(error), "seconds from before may be lost; the next rewrite begins a new base")
     if not found:
-        return Check("archive", False, "no second can be restored from it", "does the backup agent run? scripts/status.py")
+        return Check("archive", False, "no second can be restored from it", "does the backup agent run? redis-topologies status")
     since, until = (datetime.fromtimestamp(second, UTC).isoformat() for second in found[-1])
     return Check("archive", True, f"its repository is sound and holds every second from {since} to {until}")
 
@@ -180,13 +182,13 @@ def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> Non
 
 def _newest(job: JobContext, complete: list[BackupEntry]) -> Check:
     if not complete:
-        return Check("newest", False, "there is no complete backup", "scripts/backup.py create")
+        return Check("newest", False, "there is no complete backup", "redis-topologies backup create")
     now = datetime.now(UTC)
     if is_ahead(complete[-1].at, now):
         return Check(
-            "newest", False, f"the clock went back: {complete[-1].id} is dated later than now", "scripts/backup.py create"
+            "newest", False, f"the clock went back: {complete[-1].id} is dated later than now", "redis-topologies backup create"
         )
     age = (now - complete[-1].at).total_seconds()
     limit = job.settings.objectives.rpo_seconds
     text = f"{complete[-1].id} is {age:.0f} s old" + (f", backup.objectives.rpo_seconds is {limit:g}" if limit else "")
-    return Check("newest", limit is None or age <= limit, text, "scripts/backup.py create; is the schedule often enough?")
+    return Check("newest", limit is None or age <= limit, text, "redis-topologies backup create; is the schedule often enough?")

@@ -41,7 +41,7 @@ def find_archive(location: str, open_repository: Callable[[str], Repository]) ->
     if status != HTTPStatus.NOT_FOUND:
         raise Unreachable(
             f"the repository at {inside.location} answers {status}; are RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD stored "
-            "(scripts/backup.py secret)?"
+            "(redis-topologies backup secret)?"
         )
     sibling = open_repository(f"{location.rstrip('/')}-{ARCHIVE_FOLDER}/")
     is_too_deep = _status(inside, "") == HTTPStatus.NOT_FOUND  # where a repository can be, rest-server answers 405

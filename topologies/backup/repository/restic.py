@@ -117,7 +117,8 @@ class Repository:
         if self.is_laid_out() and place.stat().st_dev == home.stat().st_dev and is_left_to_servers(place):
             raise Unreachable(
                 "the repository is on the disk of the servers, which is nearly full, and they need the rest: without it they "
-                "refuse all writes. Free some room, for example with scripts/backup.py prune, or use another backup.repository"
+                "refuse all writes. Free some room, for example with redis-topologies backup prune, "
+                "or use another backup.repository"
             )
 
     def init(self) -> None:
@@ -237,11 +238,13 @@ class Repository:
         """The error to raise for a failure of restic."""
         errors = "; ".join(_errors_in(output)) or f"code {code}"
         if code == NO_REPOSITORY:
-            return NoRepository(f"there is no backup repository at {self.location} yet; `scripts/backup.py create` makes it")
+            return NoRepository(
+                f"there is no backup repository at {self.location} yet; `redis-topologies backup create` makes it"
+            )
         if code == WRONG_PASSWORD:
             return Unreachable(
                 f"the repository at {self.location} has another password than this stack; store the right one: "
-                "`scripts/backup.py secret password` (its value on stdin). Former passwords of the stack are kept, see "
+                "`redis-topologies backup secret password` (its value on stdin). Former passwords of the stack are kept, see "
                 "docs/guide/backup.md"
             )
         if code == LOCKED:
@@ -253,7 +256,7 @@ class Repository:
             cure = (
                 "a few megabytes there by other means"
                 if doing in ("forget", "prune")
-                else "some room, or prune: scripts/backup.py prune"
+                else "some room, or prune: redis-topologies backup prune"
             )
             return Unreachable(f"the repository at {self.location} is full; free {cure}")
         is_away = any(mark in errors.lower() for mark in AWAY)

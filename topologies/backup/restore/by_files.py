@@ -263,7 +263,9 @@ def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: fl
     deadline = time.monotonic() + seconds
     while waiting := not_serving(observe(access), primaries):
         if time.monotonic() > deadline:
-            raise CheckFailed(f"after {seconds:.0f} s the cluster does not accept {', '.join(waiting)}; see scripts/status.py")
+            raise CheckFailed(
+                f"after {seconds:.0f} s the cluster does not accept {', '.join(waiting)}; see redis-topologies status"
+            )
         time.sleep(POLL_SECONDS)
 
 

@@ -1,4 +1,4 @@
-"""`restore.py --shards N`: checks the number of shards of a running stack, or creates a cluster with that number."""
+"""`restore --shards N`: checks the number of shards of a running stack, or creates a cluster with that number."""
 
 import sys
 from collections.abc import Mapping
@@ -43,7 +43,8 @@ def is_new(stack: str) -> bool:
         return False
     if stack in stack_config.possible_stacks():
         raise UsageError(
-            f"stack {stack} has a spec and is not up; set its shards there and bring it up (make up STACK={stack}), or use a "
+            f"stack {stack} has a spec and is not up; set its shards there and bring it up (redis-topologies up "
+            f"--stack {stack}), or use a "
             "name that is free"
         )
     return True
@@ -85,5 +86,5 @@ def bring_up(stack: str, spec: Mapping[str, Any]) -> Path:
     command = [sys.executable, str(PROJECT_FOLDER / "scripts" / "up.py"), "--stack", stack]
     code = pulumi.run_visibly(["sh", "-c", 'exec "$@" >&2', "up", *command])  # standard output is for the result alone
     if code != ExitCode.OK:
-        raise ToolkitError(f"stack {stack} is not up, see the messages above; `make up STACK={stack}` goes on")
+        raise ToolkitError(f"stack {stack} is not up, see the messages above; `redis-topologies up --stack {stack}` goes on")
     return path

@@ -44,7 +44,7 @@ def require_writable(access: Access, shards: TargetShards) -> None:
             if not refusals:
                 return
             if time.monotonic() > deadline:
-                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed; see scripts/status.py")
+                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed; see redis-topologies status")
             time.sleep(POLL_SECONDS)
 
 

@@ -52,7 +52,7 @@ def find_targets(access: Access) -> TargetShards:
     if len(primaries) != 1:
         raise CheckFailed(
             f"stack {inventory.stack} has {len(primaries)} primaries that answer ({', '.join(primaries) or 'none'}) and needs "
-            "one; look with scripts/status.py"
+            "one; look with redis-topologies status"
         )
     return TargetShards(primaries)
 

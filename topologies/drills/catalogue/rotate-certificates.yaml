@@ -1,5 +1,5 @@
 title: New certificates for all nodes
-description: All certificates are replaced as scripts/rotate.py does it, while clients reconnect constantly.
+description: All certificates are replaced as redis-topologies rotate does it, while clients reconnect constantly.
 kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rotate-certificates, target: all}

@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class Flush(Fault):
-    """FLUSHALL on every primary by the administrator; healed by `scripts/archive.py restore --at` the second before it."""
+    """FLUSHALL on every primary by the administrator; healed by `redis-topologies archive restore --at` the second before it."""
 
     name: ClassVar[str] = "flush"
     makes_backup: ClassVar[bool] = True

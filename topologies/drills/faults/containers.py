@@ -40,7 +40,9 @@ class StackContainers:
         try:
             container: Container = self.engines.of(node).containers.get(node.container)
         except NotFound:
-            raise FaultFailed(f"there is no container {node.container}; run `make up STACK={self.inventory.stack}`") from None
+            raise FaultFailed(
+                f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
+            ) from None
         return container
 
     def state(self, node: NodeEntry) -> dict[str, Any]:

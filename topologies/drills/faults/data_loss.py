@@ -21,10 +21,10 @@ DAMAGE_MESSAGES = ("damaged", "not what was stored")
 
 
 def run_script(stack: str, name: str, *arguments: str) -> Any:
-    """The JSON that `scripts/NAME.py … --stack S --json` prints, run as a user runs it. Raises FaultFailed with its last
+    """The JSON that `redis-topologies NAME … --stack S --json` prints, run as a user runs it. Raises FaultFailed with its last
     lines."""
     command = [sys.executable, "-m", "topologies.commands", name, *arguments, "--stack", stack, "--json"]
-    shown = f"scripts/{name}.py {' '.join(arguments)}".strip()
+    shown = f"redis-topologies {name} {' '.join(arguments)}".strip()
     try:
         result = subprocess.run(
             command, cwd=project_folder(), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
@@ -128,7 +128,7 @@ class CorruptBackup(LoseData):
             if any(message in str(error) for message in DAMAGE_MESSAGES):
                 return str(error)
             raise
-        raise FaultFailed(f"`scripts/{script}.py {' '.join(arguments)}` did not notice that a bit is flipped")
+        raise FaultFailed(f"`redis-topologies {script} {' '.join(arguments)}` did not notice that a bit is flipped")
 
     def heal(self) -> str:
         if not self._damage.is_done:

@@ -15,7 +15,7 @@ from topologies.stack.inventory import Access, NodeEntry
 
 
 class DrainHost(Fault):
-    """What `scripts/hosts.py drain` does, and `resume` as the heal. No client may notice more than the switchovers."""
+    """What `redis-topologies hosts drain` does, and `resume` as the heal. No client may notice more than the switchovers."""
 
     name: ClassVar[str] = "drain-host"
 
@@ -30,7 +30,7 @@ class DrainHost(Fault):
         stack = ["--stack", self._access.inventory.stack]
         code = pulumi.run_visibly(["sh", "-c", 'exec "$@" >&2', command, *words, *stack])  # standard output is for the result
         if code != ExitCode.OK:
-            raise FaultFailed(f"`scripts/hosts.py {command} {self._host}` failed, see the messages above")
+            raise FaultFailed(f"`redis-topologies hosts {command} {self._host}` failed, see the messages above")
         self._access = access_after(self._access)
 
     def inject(self) -> str:

@@ -17,7 +17,7 @@ from topologies.switchover import Switched, switchover
 
 
 class Switchover(Fault):
-    """What `scripts/switchover.py` does; the evidence is the confirmation by ROLE on both sides."""
+    """What `redis-topologies switchover` does; the evidence is the confirmation by ROLE on both sides."""
 
     name: ClassVar[str] = "switchover"
 
@@ -40,7 +40,7 @@ class Switchover(Fault):
 
 
 class Reshard(Fault):
-    """What `scripts/reshard.py` does with weight 0 for the shards of the targets: the other shards get all their slots.
+    """What `redis-topologies reshard` does with weight 0 for the shards of the targets: the other shards get all their slots.
 
     `heal` moves the slots back, also after a move that was interrupted.
     """

@@ -38,7 +38,7 @@ def access_after(before: Access) -> Access:
 
 
 class Rotate(Fault):
-    """What `scripts/rotate.py` does. Clients learn the new password or authority when the grace period begins.
+    """What `redis-topologies rotate` does. Clients learn the new password or authority when the grace period begins.
 
     That lasts as long as the spec says, but at most `grace_seconds`.
     """
@@ -67,7 +67,9 @@ class Rotate(Fault):
 
     def prepare(self) -> None:
         if read(self._stack).unfinished:
-            raise FaultFailed(f"another rotation is not finished; run `scripts/rotate.py --if-due --stack {self._stack}` first")
+            raise FaultFailed(
+                f"another rotation is not finished; run `redis-topologies rotate --if-due --stack {self._stack}` first"
+            )
         self._copies, self._primaries = self._full_copies(), self._current_primaries()
 
     def inject(self) -> str:

@@ -46,7 +46,8 @@ def _location(value: str) -> str:
     if value.startswith(REMOTE):
         if _LOGIN.search(value):
             raise ValueError(
-                "holds a password; leave it out and store it: scripts/backup.py secret RESTIC_REST_PASSWORD (its value on stdin)"
+                "holds a password; leave it out and store it: redis-topologies backup secret RESTIC_REST_PASSWORD "
+                "(its value on stdin)"
             )
         return value
     if not value.startswith("/"):
@@ -135,7 +136,9 @@ class BackupSettings(_Section):
 
     schedule: Cron | None = Field(None, description="cron expression for backups; default: only by command")
     time_zone: str = Field("UTC", description="time zone of the schedules and of days, weeks, months")
-    rehearsal: Cron | None = Field(None, description="cron expression for rehearsals by `scripts/backup.py rehearse --if-due`")
+    rehearsal: Cron | None = Field(
+        None, description="cron expression for rehearsals by `redis-topologies backup rehearse --if-due`"
+    )
     repository: RepositoryLocation = Field(
         VOLUME,
         description="volume (a Docker volume of the stack's own), a path of its host, s3:…, rest:…, sftp:…, azure:… or b2:…",

@@ -1,4 +1,4 @@
-"""The `rotation:` section of a spec: how old passwords and certificates may get before `rotate.py --if-due` replaces them."""
+"""The `rotation:` section of a spec: how old passwords and certificates may get before `rotate --if-due` replaces them."""
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -6,7 +6,7 @@ from topologies.spec.durations import Duration
 
 
 class RotationSettings(BaseModel):
-    """Nothing is replaced by itself: a schedule has to run `scripts/rotate.py --if-due`."""
+    """Nothing is replaced by itself: a schedule has to run `redis-topologies rotate --if-due`."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
 

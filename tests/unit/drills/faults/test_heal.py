@@ -1,4 +1,4 @@
-"""What `drill.py heal` decides about a node whose server hangs."""
+"""What `redis-topologies drill heal` decides about a node whose server hangs."""
 
 from tests.unit.observations import inventory_of, observed, primary, silent
 from topologies.drills.faults.heal import replaced_by_hand
