@@ -24,6 +24,7 @@ class Listed:
 
 GROUPS = {
     "Create": {
+        "init": Listed("Write the spec of a new stack.", ("shop --topology cluster",)),
         "plan": Listed("Check a spec and show what it would create.", ("shop.yaml", "shop.yaml --set shards=5")),
         "check": Listed("Check spec files, for a pre-commit hook.", ("redis/*.yaml",)),
         "up": Listed("Bring a stack up.", ("--project ~/shop",)),

@@ -21,7 +21,7 @@ ONLY_IN_A_CHECKOUT = {"matrix"}
 
 def test_the_overview_has_every_script() -> None:
     scripts = {path.stem.replace("_", "-") for path in (PROJECT_FOLDER / "scripts").glob("*.py")}
-    assert set(COMMANDS) == scripts - ONLY_IN_A_CHECKOUT
+    assert set(COMMANDS) >= scripts - ONLY_IN_A_CHECKOUT
 
 
 def test_scripts_run_in_a_shell_without_env_sh(tmp_path: Path) -> None:

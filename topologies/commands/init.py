@@ -1,0 +1,47 @@
+"""Writes the spec of a new stack."""
+
+import re
+import shlex
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from topologies import PROGRAM
+from topologies.commands._command import make_console
+from topologies.errors import UsageError
+from topologies.spec.stack_name import STACK_NAME
+from topologies.spec.starter import TOPOLOGIES, starter_spec
+
+SUFFIXES = (".yaml", ".yml")
+
+
+def main(
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The stack, for example shop.", show_default=False)],
+    topology: Annotated[str, typer.Option(metavar="KIND", help=f"One of {', '.join(TOPOLOGIES)}.")] = "standalone",
+) -> None:
+    """Write a short, commented spec to NAME.yaml. An existing file is never overwritten."""
+    if topology.lower() not in TOPOLOGIES:
+        raise UsageError(f"--topology is {topology!r}, which is no topology; use one of {', '.join(TOPOLOGIES)}")
+    file = spec_file(name)
+    up = shlex.join((PROGRAM, "up", str(file)))
+    try:
+        with file.open("x", encoding="utf-8") as opened:
+            opened.write(starter_spec(file.name, topology.lower()))
+    except FileExistsError:
+        raise UsageError(f"{file} exists already and was left as it is; run `{up}`, or choose another name") from None
+    except OSError as error:
+        raise UsageError(f"{file} cannot be written: {error.strerror}; choose a folder that you can write to") from None
+    make_console().print(f"wrote {file}; edit it if you like, then start the stack:\n  {up}", soft_wrap=True)
+
+
+def spec_file(name: str) -> Path:
+    """The file for `shop`, `shop.yaml` or `redis/shop`. Raises UsageError unless its name is that of a stack."""
+    file = Path(name if name.endswith(SUFFIXES) else f"{name}.yaml")
+    if not STACK_NAME.fullmatch(file.stem):
+        similar = re.sub(r"[^a-z0-9]+", "-", Path(name).stem.lower())[:40].strip("-") or "shop"
+        raise UsageError(
+            f"{name!r} is no stack name, which has up to 40 lower-case letters, digits and hyphens; "
+            f"run `redis-topologies init {similar}`"
+        )
+    return file

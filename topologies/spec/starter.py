@@ -1,0 +1,46 @@
+"""The specs that `init` writes."""
+
+_HEADER = """\
+# Check:         redis-topologies plan {file}
+# Start, change: redis-topologies up {file}
+"""
+_SHAPES = {
+    "standalone": """\
+topology: standalone      # one server; no service while it is down
+""",
+    "replication": """\
+topology: replication     # one primary with copies; you promote one by hand
+replicas: 2
+""",
+    "sentinel": """\
+topology: sentinel        # one primary with copies; three sentinels promote one when it fails
+replicas: 2
+
+replication:
+  min_replicas_to_write: 1  # a primary that is cut off stops accepting writes
+""",
+    "cluster": """\
+topology: cluster         # keys are spread over shards; a replica takes over when its primary fails
+shards: 3
+replicas: 1               # of each shard
+""",
+}
+_SETTINGS = """
+memory:
+  maxmemory: 256mb        # of each node
+  eviction: noeviction    # refuse writes when full; for a cache: allkeys-lru
+
+persistence:
+  policy: aof             # log every write; rdb: snapshots only; none: memory only
+
+# Remove the # of what you need:
+# engine: {name: valkey}
+# tls: required
+# backup: {schedule: "0 3 * * *"}
+# monitoring: {}
+"""
+TOPOLOGIES = tuple(_SHAPES)
+
+
+def starter_spec(file: str, topology: str) -> str:
+    return _HEADER.format(file=file) + _SHAPES[topology] + _SETTINGS
