@@ -1,5 +1,6 @@
 """Where the files of this project are."""
 
+import os
 from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parent
@@ -17,3 +18,14 @@ COMMAND_LISTS = PACKAGE / "node" / "commands"
 """For each engine version, the commands that its server knows."""
 CLIENT_DOCKERFILE = PACKAGE / "hosts" / "client.Dockerfile"
 """Builds the image for clients and agents where this package is installed without its repository."""
+
+
+def state_folder() -> Path:
+    """The user's folder for Pulumi's state, its passphrase and logs. toolchain/paths.sh names the same one."""
+    return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state").absolute() / "redis-topologies"
+
+
+def cache_folder() -> Path:
+    """The user's folder for what can be downloaded or built again. toolchain/paths.sh names the same one."""
+    default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "redis-topologies"
+    return Path(os.environ.get("REDIS_TOPOLOGIES_CACHE") or default).absolute()

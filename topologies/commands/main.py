@@ -29,6 +29,7 @@ GROUPS = {
         "check": Listed("Check spec files, for a pre-commit hook.", ("redis/*.yaml",)),
         "up": Listed("Bring a stack up.", ("--project ~/shop",)),
         "down": Listed("Take a stack down; its data is kept.", ("--project ~/shop", "--project ~/shop --data delete")),
+        "doctor": Listed("Show what this machine lacks.", ("--json",)),
         "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
     },
     "Connect": {

@@ -9,18 +9,23 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.errors import Unreachable
+from topologies.paths import cache_folder
+from topologies.progress import Report
 
 log = logging.getLogger(__name__)
 
 OLDEST_VERSION = "3.255.0"
 DOWNLOAD_SITE = "https://get.pulumi.com"
-INSTALL_GUIDE = "https://www.pulumi.com/docs/install/"
+CLI_BY_HAND = (
+    f"Put Pulumi {OLDEST_VERSION} or newer on PATH (https://www.pulumi.com/docs/install/), or run `make setup` in a checkout of "
+    "redis-topologies, which builds it from Go modules"
+)
 PLUGIN = "pulumi-resource-docker"
 PLUGIN_MIRRORS = "PULUMI_PLUGIN_DOWNLOAD_URL_OVERRIDES"
 VERSION_SECONDS = 30
@@ -45,18 +50,12 @@ class PulumiCli:
         return {"PATH": os.pathsep.join(folders[1:] if is_on_path else folders), "PULUMI_SKIP_UPDATE_CHECK": "true"}
 
 
-def provide_pulumi(report: Callable[[str], None]) -> PulumiCli:
+def provide_pulumi(report: Report) -> PulumiCli:
     """Return a Pulumi CLI that has the Docker provider plugin. Raises Unreachable when one of them cannot be installed."""
     cli = find_pulumi() or _install_cli(report)
     if not has_plugin():
         _install_plugin(cli, report)
     return cli
-
-
-def cache_folder() -> Path:
-    """The user's folder for what can be downloaded or built again. toolchain/paths.sh names the same one."""
-    default = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "redis-topologies"
-    return Path(os.environ.get("REDIS_TOPOLOGIES_CACHE") or default).absolute()
 
 
 # ---- the CLI ----------------------------------------------------------------------------------------------------------------
@@ -122,12 +121,19 @@ def _numbers(version: str) -> list[int]:
     return [int(part) for part in version.split(".")]
 
 
-def _install_cli(report: Callable[[str], None]) -> PulumiCli:
+def cli_obstacle() -> str | None:
+    """Why the CLI cannot be installed, and what to do; None when it can."""
+    problem = _download_problem()
+    return problem and f"{problem}. {CLI_BY_HAND}"
+
+
+def _install_cli(report: Report) -> PulumiCli:
     version = _sdk_version("pulumi")
     target = cache_folder() / f"pulumi-{version}"
+    if obstacle := cli_obstacle():
+        raise Unreachable(f"{why_no_pulumi()}, and {obstacle}")
+    report(f"downloading Pulumi {version} to {target} (once)")
     try:
-        _require_download_site()
-        report(f"downloading Pulumi {version} to {target} (once)")
         target.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(prefix=".download-", dir=target.parent) as scratch:
             _run([sys.executable, "-P", "-c", INSTALLER, f"{scratch}/root"], DOWNLOAD_SECONDS)
@@ -136,10 +142,7 @@ def _install_cli(report: Callable[[str], None]) -> PulumiCli:
             shutil.rmtree(target, ignore_errors=True)  # a damaged one
             Path(scratch, "root").rename(target)
     except OSError as error:
-        raise Unreachable(
-            f"{why_no_pulumi()}, and Pulumi {version} could not be downloaded: {error}. Put Pulumi {OLDEST_VERSION} or newer on "
-            f"PATH ({INSTALL_GUIDE}), or run `make setup` in a checkout of redis-topologies, which builds it from Go modules"
-        ) from None
+        raise Unreachable(f"Pulumi {version} could not be downloaded: {error}. {CLI_BY_HAND}") from None
     return PulumiCli(target / "bin" / "pulumi", version)
 
 
@@ -167,20 +170,30 @@ def _account_home() -> Path:
         return Path.home()
 
 
-def _install_plugin(cli: PulumiCli, report: Callable[[str], None]) -> None:
+def plugin_obstacle() -> str | None:
+    """Why the plugin cannot be installed, and what to do; None when it can."""
+    problem = None if os.environ.get(PLUGIN_MIRRORS) or _built_plugin(plugin_version()) else _download_problem()
+    return problem and f"{problem}. {_plugin_by_hand()}"
+
+
+def _plugin_by_hand() -> str:
+    return (
+        "Download it on another machine from https://github.com/pulumi/pulumi-docker/releases, then run "
+        f"`pulumi plugin install resource docker {plugin_version()} --file FILE`"
+    )
+
+
+def _install_plugin(cli: PulumiCli, report: Report) -> None:
     version = plugin_version()
-    arguments = ["plugin", "install", "resource", "docker", version]
+    if obstacle := plugin_obstacle():
+        raise Unreachable(f"Pulumi's Docker provider {version} is not installed, and {obstacle}")
+    report(f"installing Pulumi's Docker provider {version} (once)")
     built = _built_plugin(version)
+    source = ["--reinstall", "--file", str(built)] if built else []
     try:
-        if built is None and not os.environ.get(PLUGIN_MIRRORS):
-            _require_download_site()
-        report(f"installing Pulumi's Docker provider {version} (once)")
-        _run([str(cli.executable), *arguments, *(["--reinstall", "--file", str(built)] if built else [])], DOWNLOAD_SECONDS)
+        _run([str(cli.executable), "plugin", "install", "resource", "docker", version, *source], DOWNLOAD_SECONDS)
     except OSError as error:
-        raise Unreachable(
-            f"Pulumi's Docker provider {version} could not be installed: {error}. Download it on another machine from "
-            f"https://github.com/pulumi/pulumi-docker/releases, then run `{cli.executable} {' '.join(arguments)} --file FILE`"
-        ) from None
+        raise Unreachable(f"Pulumi's Docker provider {version} could not be installed: {error}. {_plugin_by_hand()}") from None
 
 
 def _built_plugin(version: str) -> Path | None:
@@ -201,14 +214,15 @@ def _sdk_version(distribution: str) -> str:
     return version(distribution)
 
 
-def _require_download_site() -> None:
-    """Raise OSError within seconds on a machine without internet access, where the installers retry for minutes."""
+def _download_problem() -> str | None:
+    """Why nothing can be downloaded. It takes seconds on a machine without internet access; the installers retry for minutes."""
     from urllib.request import urlopen  # noqa: PLC0415 - slow
 
     try:
         urlopen(f"{DOWNLOAD_SITE}/install.sh", timeout=PROBE_SECONDS).close()  # noqa: S310 - a fixed https URL
     except OSError as error:
-        raise OSError(f"{DOWNLOAD_SITE} cannot be reached ({getattr(error, 'reason', error)})") from None
+        return f"{DOWNLOAD_SITE} cannot be reached ({getattr(error, 'reason', error)})"
+    return None
 
 
 def _run(command: Sequence[str], seconds: float) -> str:

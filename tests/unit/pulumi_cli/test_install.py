@@ -118,7 +118,7 @@ def test_a_failed_download_leaves_nothing_behind(tmp_path, site):
 
 
 def test_a_download_that_hangs_is_ended(monkeypatch):
-    monkeypatch.setattr(install, "_require_download_site", lambda: None)
+    monkeypatch.setattr(install, "_download_problem", lambda: None)
     monkeypatch.setattr(install, "INSTALLER", "import signal; signal.pause()")
     monkeypatch.setattr(install, "DOWNLOAD_SECONDS", 0.01)
     with pytest.raises(Unreachable, match=r"no result within 0\.01 s"):

@@ -1,0 +1,161 @@
+"""What this machine lacks for running stacks, each with what helps. It changes nothing."""
+
+import os
+import shutil
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from pathlib import Path
+from typing import Any
+
+from docker.errors import DockerException
+
+from topologies.byte_sizes import format_bytes
+from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.hosts import owned_objects
+from topologies.hosts.container import ContainerDescription, run_container
+from topologies.hosts.docker_cli import require_no_other_context
+from topologies.hosts.docker_client import address_of, docker_client, is_local
+from topologies.hosts.host_check import OLDEST_ENGINE
+from topologies.hosts.kernel_settings import OVERCOMMIT, kernel_hints
+from topologies.plan.nodes import CLIENT_IMAGE
+from topologies.pulumi_cli import install
+from topologies.spec.host_names import LOCAL_HOST
+
+PURPOSE = "doctor"
+ANSWER_SECONDS = 15
+NODE_IMAGES = "redis-topologies/node"
+NEEDED_BYTES, ADVISED_BYTES = 1024**3, 5 * 1024**3
+"""Free disk space: for the images of a first stack; and for its data, rewrites and backups, too."""
+READ_HOST = f"cat {OVERCOMMIT}; df -Pk / | tail -n 1"
+
+
+class Result(StrEnum):
+    OK = "ok"
+    NOTE = "note"
+    """Stacks run all the same."""
+    UNKNOWN = "unknown"
+    FAILED = "failed"
+
+
+@dataclass(frozen=True)
+class MachineCheck:
+    name: str
+    result: Result
+    text: str
+
+
+@dataclass(frozen=True)
+class HostResources:
+    overcommit: str
+    free_bytes: int
+
+
+def check_machine(state_folder: Path) -> Iterator[MachineCheck]:
+    """All checks; the first, `docker`, is whether the engine answers."""
+    yield from _docker()
+    yield from _pulumi()
+    yield _state(state_folder)
+
+
+# ---- Docker -----------------------------------------------------------------------------------------------------------------
+
+
+def _docker() -> Iterator[MachineCheck]:
+    try:
+        client: Any = docker_client(LOCAL_HOST, ANSWER_SECONDS)
+        info = client.info()
+        images = sorted(tag for image in client.api.images() for tag in image.get("RepoTags") or ())
+    except (Unreachable, DockerException) as error:
+        yield MachineCheck("docker", Result.FAILED, str(error))
+        yield from (MachineCheck(name, Result.UNKNOWN, "needs Docker") for name in ("images", "kernel", "disk"))
+        return
+    own = [name for tag in images if (name := tag.removeprefix("docker.io/")).startswith((NODE_IMAGES, CLIENT_IMAGE))]
+    yield MachineCheck("docker", Result.OK, f"version {info['ServerVersion']} answers at {address_of()}")
+    yield from (MachineCheck("docker setup", Result.FAILED, text) for text in _setup_problems(info))
+    yield judge_images(own)
+    try:
+        resources = _read_host(client, info, own)
+    except (ToolkitError, DockerException, OSError, ValueError) as error:
+        yield from (MachineCheck(name, Result.UNKNOWN, str(error)) for name in ("kernel", "disk"))
+    else:
+        yield from judge_host(info, resources)
+
+
+def _setup_problems(info: Mapping[str, Any]) -> Iterator[str]:
+    is_docker = "BuildahVersion" not in info  # Podman counts its versions differently
+    if is_docker and tuple(int(part) for part in info["ServerVersion"].split(".")[:2] if part.isdigit()) < OLDEST_ENGINE:
+        yield f"the engine is too old; install Docker {'.'.join(map(str, OLDEST_ENGINE))} or newer"
+    if shutil.which("docker") is None:
+        yield "the `docker` command is not on PATH, and backups need it; install Docker's command line"
+    try:
+        require_no_other_context([LOCAL_HOST])
+    except InvalidInput as error:
+        yield str(error)
+
+
+def judge_images(own: list[str]) -> MachineCheck:
+    """`own` are the toolkit's images on the engine. Pure."""
+    nodes = [name.rpartition(":")[2] for name in own if name.startswith(NODE_IMAGES)]
+    missing = [kind for kind, is_there in (("nodes", nodes), ("backups and drills", CLIENT_IMAGE in own)) if not is_there]
+    if missing:
+        text = f"none yet for {' or for '.join(missing)}; the first command that needs one downloads or builds it"
+        return MachineCheck("images", Result.NOTE, text)
+    return MachineCheck("images", Result.OK, f"{', '.join(nodes)}, and the image for backups and drills")
+
+
+def _read_host(client: Any, info: Mapping[str, Any], images: list[str]) -> HostResources:
+    """Read directly when the engine runs on this kernel; in a container when it is remote or in a virtual machine."""
+    root = Path(info.get("DockerRootDir") or "")
+    if is_local(address_of()) and info.get("KernelVersion") == os.uname().release and os.path.isdir(root):  # noqa: PTH112 - no error
+        return HostResources(Path(OVERCOMMIT).read_text().strip(), shutil.disk_usage(root).free)
+    if not images:
+        raise Unreachable("the engine is on another machine, and has no image to look with; ask again after the first `up`")
+    probe = ContainerDescription(image=images[0], command=["sh", "-c", READ_HOST], labels=owned_objects.labels(PURPOSE, ""))
+    overcommit, *_, free_kib, _share, _mount = run_container(client, probe).decode().split()
+    return HostResources(overcommit, int(free_kib) * 1024)
+
+
+def judge_host(info: Mapping[str, Any], resources: HostResources) -> Iterator[MachineCheck]:
+    """Kernel and disk. Servers turn huge pages off themselves, and each container has its own backlog limit. Pure."""
+    hints = list(kernel_hints({OVERCOMMIT: resources.overcommit}, str(info.get("Name") or LOCAL_HOST)))
+    if info.get("MemoryLimit") is False:
+        hints.append("the kernel cannot limit the memory of containers; enable the cgroup memory controller")
+    yield from (MachineCheck("kernel", Result.NOTE, hint) for hint in hints)
+    if not hints:
+        yield MachineCheck("kernel", Result.OK, "vm.overcommit_memory is 1, and memory limits work")
+    free = f"{format_bytes(resources.free_bytes)} free for images and volumes"
+    if resources.free_bytes >= ADVISED_BYTES:
+        yield MachineCheck("disk", Result.OK, free)
+    else:
+        result = Result.NOTE if resources.free_bytes >= NEEDED_BYTES else Result.FAILED
+        yield MachineCheck("disk", result, f"only {free}; `docker system df` shows what takes the space")
+
+
+# ---- Pulumi -----------------------------------------------------------------------------------------------------------------
+
+
+def _pulumi() -> Iterator[MachineCheck]:
+    cli = install.find_pulumi()
+    if cli:
+        yield MachineCheck("pulumi", Result.OK, f"version {cli.version} at {cli.executable}")
+    else:
+        yield _missing("pulumi", install.why_no_pulumi(), install.cli_obstacle())
+    provider = f"Pulumi's Docker provider {install.plugin_version()}"
+    if install.has_plugin():
+        yield MachineCheck("plugin", Result.OK, f"{provider} is installed")
+    else:
+        yield _missing("plugin", f"{provider} is not installed", install.plugin_obstacle())
+
+
+def _missing(name: str, text: str, obstacle: str | None) -> MachineCheck:
+    if obstacle:
+        return MachineCheck(name, Result.FAILED, f"{text}, and {obstacle}")
+    return MachineCheck(name, Result.NOTE, f"{text}; the first `up` installs what it needs")
+
+
+def _state(folder: Path) -> MachineCheck:
+    existing = next(path for path in (folder, *folder.parents) if os.path.exists(path))  # noqa: PTH110 - no error
+    if existing.is_dir() and os.access(existing, os.W_OK | os.X_OK):
+        return MachineCheck("state", Result.OK, f"{folder} is writable")
+    return MachineCheck("state", Result.FAILED, f"{existing} is not writable; set XDG_STATE_HOME to a folder of your own")
