@@ -17,7 +17,6 @@ from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import Fleet, Link, endpoint, plain_endpoint
 from topologies.servers.replies import Replication, Reply, role
 from topologies.servers.tls_handshake import fingerprint_at
-from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 LINK_PARAMETERS = ("tls-replication", "tls-cluster")
@@ -50,7 +49,7 @@ def switch_encryption(access: Access, fleet: Fleet, report: Report, is_other_tru
         for name, values in fleet.each(lambda link: live_values(link, WATCHED), names).items()
         if not isinstance(values, ToolkitError)
     }
-    closed = {name: ports for name, values in live.items() if (ports := _ports_to_open(inventory, values))}
+    closed = {name: ports for name, values in live.items() if (ports := _ports_to_open(fleet.links[name].node, values))}
     if closed:
         _all(fleet, closed, lambda link: _open(link, closed[link.node.name]))
         report(f"{', '.join(closed)} listen{'s' if len(closed) == 1 else ''} on {_words(closed)}")
@@ -58,7 +57,7 @@ def switch_encryption(access: Access, fleet: Fleet, report: Report, is_other_tru
     if changing:
         wanted = [word for pair in declared.items() if pair[0] in live[changing[0]] for word in pair]
         _all(fleet, changing, lambda link: link.ask("CONFIG", "SET", *wanted))
-        _all(fleet, changing, lambda link: _announce(link, inventory))
+        _all(fleet, changing, lambda link: _announce(link, inventory, live[link.node.name]))
         protocol = "TLS" if declared["tls-replication"] == "yes" else "plaintext"
         report(f"nodes use {protocol} among themselves")
     if inventory.tls:
@@ -68,10 +67,10 @@ def switch_encryption(access: Access, fleet: Fleet, report: Report, is_other_tru
     return bool(closed or changing or followers or restarted)
 
 
-def _ports_to_open(inventory: Inventory, live: Mapping[str, str]) -> dict[str, str]:
+def _ports_to_open(node: NodeEntry, live: Mapping[str, str]) -> dict[str, str]:
     """Declared ports that a server does not listen on."""
-    declared = inventory.parameters["data"]
-    return {name: declared[name] for name in ("port", "tls-port") if declared.get(name, "0") != "0" and live.get(name) == "0"}
+    declared = {"port": node.plain_port, "tls-port": node.tls_port}
+    return {name: str(port) for name, port in declared.items() if port and live.get(name) == "0"}
 
 
 def _words(closed: Mapping[str, Mapping[str, str]]) -> str:
@@ -90,10 +89,10 @@ def _read_certificate_again(link: Link) -> Reply:
     return link.ask("CONFIG", "SET", *(word for pair in certificate_files(link.node).items() for word in pair))
 
 
-def _announce(link: Link, inventory: Inventory) -> None:
+def _announce(link: Link, inventory: Inventory, live: Mapping[str, str]) -> None:
     """A node tells the others its ports anew only when one of them changes."""
     if inventory.topology == "cluster":
-        port = link.node.tls_port or DATA_PORT + 1
+        port = link.node.tls_port or live["tls-port"]
         link.ask("CONFIG", "SET", "cluster-announce-tls-port", 0)
         link.ask("CONFIG", "SET", "cluster-announce-tls-port", port)
     else:

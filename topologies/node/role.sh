@@ -148,13 +148,15 @@ settle_append_only() {
 # shellcheck disable=SC2010 # the server names these files
 has_data() { ! has_lost_its_log && ls "$DATA"/appendonlydir/*.aof "$DATA/dump.rdb" 2>/dev/null | grep -q .; }
 
-# Settings of this node alone: its identity, its certificate and the address that it announces.
+# Settings of this node alone: its identity, its certificate, its ports and the address that it announces.
 own_lines() {
     printf 'proc-title-template "%s"\n' "$(identity)"
     if [ "$TOPOLOGY" = cluster ]; then
         [ "$TLS_MODE" = required ] && plain_port=0 || plain_port=$PORT
-        printf 'cluster-announce-ip %s\ncluster-announce-port %s\ncluster-announce-bus-port %s\n' "$ADDRESS" "$plain_port" "$BUS_PORT"
-        [ "$TLS_MODE" = off ] || printf 'cluster-announce-tls-port %s\n' $((PORT + 1))
+        tls_port=$((PORT + ${TLS_PORT_OFFSET:-1}))
+        printf 'port %s\ncluster-announce-port %s\n' "$plain_port" "$plain_port"
+        printf 'cluster-announce-ip %s\ncluster-announce-bus-port %s\n' "$ADDRESS" "$BUS_PORT"
+        [ "$TLS_MODE" = off ] || printf 'tls-port %s\ncluster-announce-tls-port %s\n' "$tls_port" "$tls_port"
     else
         printf 'replica-announce-ip %s\nreplica-announce-port %s\n' "$ADDRESS" "$LINK_PORT"
     fi

@@ -4,15 +4,17 @@ from collections.abc import Mapping
 from typing import Any
 
 from topologies.paths import NODE_SCRIPTS
+from topologies.plan.addresses import addressing_of
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates
 from topologies.plan.memory import SENTINEL_CLIENT_BUFFERS, client_limits
-from topologies.plan.nodes import Kind, Plan, PlannedNode
+from topologies.plan.nodes import Kind, Plan, PlannedNode, tls_port_offset
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
 from topologies.security.acl_rules import data_node_rules, sentinel_rules
 from topologies.security.password_generations import password_hash
 from topologies.spec.default_objectives import failover_bound_seconds
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import BUS_PORT
+from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 
 CONFIG = "/config"
 DATA = "/data"
@@ -46,8 +48,8 @@ def _data_conf(plan: Plan, passwords: Mapping[str, str]) -> str:
     }
     if plan.spec.topology == "cluster":
         own["cluster-config-file"] = "nodes.conf"
-        if plan.spec.tls.is_on:
-            own["cluster-port"] = str(BUS_PORT)  # else it would follow the port for TLS
+        if plan.spec.tls.is_on or plan.spec.network.announce:
+            own["cluster-port"] = str(BUS_PORT)  # else it would follow the port for clients
     return as_file(own | data_node_parameters(plan.spec) | _encryption(plan.spec, "data"))
 
 
@@ -84,16 +86,19 @@ def _service_conf(plan: Plan, passwords: Mapping[str, str]) -> str:
 
 
 LOADING_RIGHTS = "~* &* +@all"
-"""Rights of `default`, which is off and has no password. Servers read their append-only file as this user, and leave out every
-transaction, and every script with several writes, that it has no rights for (redis issue 14541, valkey issue 3983)."""
+"""Rights of `default` when a server starts; it is off and has no password. Servers read their append-only file as this user, and
+leave out every transaction, and every script with several writes, that it has no rights for (redis issue 14541, valkey 3983)."""
 
 
-def _users_acl(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mapping[str, Any]) -> str:
+def _acl_files(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mapping[str, Any]) -> dict[str, str]:
+    """`users.acl`, and `default.acl` with what `default` becomes once the data is loaded (topologies/node/password_login.sh)."""
     rules = sentinel_rules(spec) if kind == "sentinel" else data_node_rules(spec)
     hashes = {user: (password_hash(passwords[user]), *logins.get(user, {}).get("also_valid", ())) for user in rules}
-    lines = [f"user {user} reset on {' '.join(f'#{one}' for one in hashes[user])} {rule}" for user, rule in rules.items()]
-    default = f"user default reset {'' if kind == 'sentinel' else LOADING_RIGHTS}".rstrip()
-    return "\n".join([default, *lines]) + "\n"
+    users = {user: f"reset on {' '.join(f'#{digest}' for digest in hashes[user])} {rule}" for user, rule in rules.items()}
+    default = users[APPLICATION_USER] if spec.password_only_login else ""
+    at_start = (default or "reset") if kind == "sentinel" else f"reset {LOADING_RIGHTS}"
+    files = {"users.acl": "".join(f"user {user} {rule}\n" for user, rule in {DEFAULT_USER: at_start, **users}.items())}
+    return files if kind == "sentinel" else files | {"default.acl": default}  # empty, so that it overwrites an earlier one
 
 
 def _node_env(plan: Plan, node: PlannedNode) -> str:
@@ -109,6 +114,8 @@ def _node_env(plan: Plan, node: PlannedNode) -> str:
         "INDEX": plan.index,
         "ADDRESS": node.announced_address,
         "PORT": node.plain_port,
+        **({"PORT_BASE": addressing_of(spec, plan.index).port_base} if spec.network.announce else {}),
+        **({"TLS_PORT_OFFSET": tls_port_offset(spec)} if spec.network.announce else {}),
         "TLS_MODE": spec.tls.mode,
         "LINK_PORT": plan.data_nodes[0].port,
         "BUS_PORT": node.bus_port,
@@ -157,7 +164,7 @@ def files_on_host(plan: Plan, docker_host: str, files: Mapping[str, str]) -> dic
 def _logins(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mapping[str, Any]) -> dict[str, str]:
     """Users of a kind of node, and the passwords that its own scripts need."""
     return {
-        "users.acl": _users_acl(spec, kind, passwords, logins),
+        **_acl_files(spec, kind, passwords, logins),
         "admin.password": passwords["admin"],
         "monitor.password": passwords["monitor"],
     }

@@ -13,7 +13,15 @@ from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
 from topologies.spec.fields.stack import LimitsSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.spec.ports_and_subnets import AGENT_OCTET, BUS_PORT, DATA_PORT, FILES_OCTET, SENTINEL_PORT, port_shift
+from topologies.spec.ports_and_subnets import (
+    AGENT_OCTET,
+    BUS_PORT,
+    DATA_PORT,
+    FILES_OCTET,
+    SENTINEL_PORT,
+    TLS_PORT_DISTANCE,
+    port_shift,
+)
 
 Kind = Literal["data", "sentinel"]
 
@@ -28,6 +36,8 @@ TLS_LABEL = f"{LABEL_PREFIX}.tls"
 """The mode of encryption, on the carrier; none without TLS."""
 PLACES_LABEL = f"{LABEL_PREFIX}.places"
 """On the carrier of every Docker host: which node is on which host, as `written_places` gives it. None without `hosts`."""
+PORT_LABEL = f"{LABEL_PREFIX}.port"
+"""With `network.announce`, on each node: its port for plaintext, which is the same inside the network and on the Docker host."""
 DEFAULT_FILES: int = LimitsSpec.model_fields["files"].default
 
 
@@ -37,6 +47,8 @@ class PlannedNode:
 
     Inside the network it listens on `plain_port`, unless it refuses plaintext, and on `tls_port`. They are published as
     `plain_host_port` and `tls_host_port`. A port that does not exist is 0.
+
+    With `network.announce` the ports inside are the published ones: a node announces one port to clients and replicas alike.
     """
 
     name: str
@@ -183,6 +195,11 @@ def node_name(spec: Spec, shard: int, member: int) -> str:
     return f"node-{shard}-{member}" if spec.topology == "cluster" else f"node-{member}"
 
 
+def tls_port_offset(spec: Spec) -> int:
+    """How far a node's port for TLS is above its port for plaintext, inside the network."""
+    return TLS_PORT_DISTANCE if spec.network.announce else 1
+
+
 def image_of(spec: Spec) -> str:
     return spec.engine.image or f"redis-topologies/node:{spec.engine.name}-{spec.engine.version}"
 
@@ -237,9 +254,9 @@ def make_plan(
     def node(name: str, kind: Kind, shard: int, member: int, octet: int) -> PlannedNode:
         sentinel = kind == "sentinel"
         address = addressing.address(octet)
-        port = SENTINEL_PORT if sentinel else DATA_PORT
-        tls, publish = spec.tls, spec.network.publish
+        tls, publish, announce = spec.tls, spec.network.publish, spec.network.announce
         offset = octet + port_shift(shard, tls.is_on)
+        port = addressing.host_port(offset) if announce else SENTINEL_PORT if sentinel else DATA_PORT
         docker_host = all_places.get((shard, member), LOCAL_HOST)
         return PlannedNode(
             name=name,
@@ -255,7 +272,7 @@ def make_plan(
             client_address=address,
             plain_port=port,
             plain_host_port=addressing.host_port(offset) if publish else 0,
-            tls_port=port + 1 if tls.is_on else 0,
+            tls_port=port + tls_port_offset(spec) if tls.is_on else 0,
             tls_host_port=addressing.tls_host_port(offset) if publish and tls.is_on else 0,
             accepts_plaintext=tls.accepts_plaintext,
             uses_tls_links=spec.encrypts_links,
@@ -264,7 +281,8 @@ def make_plan(
             memory_limit_bytes=SENTINEL_CONTAINER_LIMIT if sentinel else container_limit(spec),
             stop_timeout_seconds=spec.limits.stop_timeout_seconds,
             restart="unless-stopped" if sentinel else restart,
-            labels={**base, f"{LABEL_PREFIX}.node": name, f"{LABEL_PREFIX}.shard": str(shard)},
+            labels={**base, f"{LABEL_PREFIX}.node": name, f"{LABEL_PREFIX}.shard": str(shard)}
+            | ({PORT_LABEL: str(port)} if announce else {}),
         )
 
     def nodes() -> Iterable[PlannedNode]:

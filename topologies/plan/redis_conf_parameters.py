@@ -24,7 +24,7 @@ def data_node_parameters(spec: Spec) -> dict[str, str]:
     memory, replication = spec.memory, spec.replication
     backlog = replication.backlog if spec.replica_count else min(replication.backlog, BACKLOG_WITHOUT_REPLICAS)
     values: dict[str, str] = {
-        "port": "6379",
+        **({} if spec.network.announce else {"port": str(DATA_PORT)}),  # else each node has its own
         "protected-mode": "no",  # users and passwords guard every address
         "maxclients": str(min(DEFAULT_MAXCLIENTS, spec.limits.files - RESERVED_FILES)),
         "maxmemory": str(memory.maxmemory),
@@ -48,6 +48,8 @@ def data_node_parameters(spec: Spec) -> dict[str, str]:
             "cluster-node-timeout": str(round(spec.cluster.node_timeout_seconds * 1000)),
             "cluster-require-full-coverage": "yes" if spec.cluster.full_coverage else "no",
         }
+    if spec.network.announce:
+        values |= {"cluster-announce-hostname": spec.network.announce, "cluster-preferred-endpoint-type": "hostname"}
     if spec.backup.point_in_time:
         values[AOF_TIMESTAMPS] = "yes"
     return values | {name: parameter_text(value) for name, value in spec.parameters.items()}
@@ -63,8 +65,8 @@ def tls_parameters(spec: Spec, kind: Kind) -> dict[str, str]:
     port = SENTINEL_PORT if kind == "sentinel" else DATA_PORT
     links = "yes" if spec.encrypts_links else "no"
     return {
-        "port": str(port if spec.tls.accepts_plaintext else 0),
-        "tls-port": str(port + 1),
+        **({} if spec.network.announce else {"port": str(port), "tls-port": str(port + 1)}),
+        **({} if spec.tls.accepts_plaintext else {"port": "0"}),
         "tls-auth-clients": "no",
         "tls-replication": links,
         **({"tls-cluster": links} if spec.topology == "cluster" else {}),

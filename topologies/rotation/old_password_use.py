@@ -13,7 +13,7 @@ from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import Reply, items, pairs, text
 from topologies.spec.durations import words_of
-from topologies.spec.user_names import APPLICATION_USER
+from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 from topologies.stack.inventory import Inventory
 
 RECENT_SECONDS = 3600
@@ -59,9 +59,10 @@ def old_password_use(fleet: Fleet, inventory: Inventory) -> list[OldPasswordUse]
         user: OldPasswordUse(user, datetime.fromisoformat(login.issued), bool(login.also_valid))
         for user, login in rotated.items()
     }
+    shared = {DEFAULT_USER: found[APPLICATION_USER]} if inventory.has_password_only_login and APPLICATION_USER in found else {}
     for answer in fleet.each(_ask, [node.name for node in inventory.data_nodes]).values():
         if not isinstance(answer, ToolkitError):
-            count(found, *answer, now)
+            count(found | shared, *answer, now)
     return [use for use in found.values() if use.is_valid or use.last_refused < RECENT_SECONDS]
 
 

@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping
 
-from topologies.errors import CheckFailed
+from topologies.errors import CheckFailed, Unreachable
 from topologies.servers.acl_users import User, declared_user, live_user, may_stay_connected, only_rotated, user_problems
 from topologies.servers.closed_for_restore import closed_for, users_while_closed
 from topologies.servers.node_connections import Command, Link, Refused, title_of
-from topologies.servers.replies import Reply, items, text
+from topologies.servers.replies import Reply, info_fields, items, text
 from topologies.spec.acl_syntax import Categories
-from topologies.spec.user_names import DEFAULT_USER
+from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import Access, NodeEntry
 
 
@@ -20,6 +20,8 @@ def users_for(node: NodeEntry, access: Access, is_closed: bool) -> dict[str, Use
         user: declared_user(access.credentials.password(user), words, logins[user].also_valid if user in logins else ())
         for user, words in rules.items()
     }
+    if access.inventory.has_password_only_login:
+        declared[DEFAULT_USER] = declared[APPLICATION_USER]
     return users_while_closed(declared) if is_closed else declared
 
 
@@ -50,17 +52,24 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
     """By user what differs from the `wanted` ones, and the commands that change it. Nothing is changed yet.
 
     User by user, because ACL LOAD would let applications into a server that is closed for a restore. Connections of changed users
-    are closed, unless they `may_stay_connected`, or a rotation changes the passwords. Connections
-    whose login was refused count as those of `default` and are closed too: a sentinel keeps such a one and pings in vain. So do
-    connections that are about to log in, which must not suffer from a rotation.
+    are closed, unless they `may_stay_connected`, or a rotation changes the passwords.
+
+    Raises Unreachable while the server needs `default` as it is.
     """
     if not wanted:
         return {}, []
     live, categories = _live_users(link), _categories(link)
     problems = user_problems(wanted, live, categories)
+    default = wanted.get(DEFAULT_USER)
+    # Also when it is off already: the start script of a node that has just loaded its data may be about to turn it on.
+    locking = [["ACL", "SETUSER", DEFAULT_USER, "off"], _kill(DEFAULT_USER)] if default and not default.enabled else []
     if not problems:
-        return {}, []
+        return {}, list(locking)
+    if DEFAULT_USER in problems and _is_replaying(link):
+        raise Unreachable(f"{link.node.name} is loading its data, which needs the user {DEFAULT_USER} as it is")
     logins = access.inventory.logins
+    if APPLICATION_USER in logins:
+        logins = {**logins, DEFAULT_USER: logins[APPLICATION_USER]}
     rotated = {
         name
         for name in problems
@@ -73,10 +82,29 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
         ["ACL", "DELUSER", name] if name not in wanted and name != DEFAULT_USER else _set_user(name, wanted.get(name, User()))
         for name in others
     ]
-    changed = [name for name in others if name in wanted and name in live]
-    closed = [name for name in changed if not may_stay_connected(live[name], wanted[name], categories)]
-    commands += [["CLIENT", "KILL", "USER", name] for name in (*closed, DEFAULT_USER) if others]
-    return problems, commands
+    return problems, [*commands, *map(_kill, _to_disconnect(others, wanted, live, categories)), *locking]
+
+
+def _to_disconnect(changed: list[str], wanted: Mapping[str, User], live: Mapping[str, User], categories: Categories) -> list[str]:
+    """The users whose connections are closed after those in `changed` were set.
+
+    Connections whose login was refused count as those of `default`, and a sentinel keeps such a one and pings in vain. But so do
+    those about to log in, and applications that use a password alone: they are spared unless the toolkit's own users changed.
+    """
+    known = [name for name in changed if name in wanted and name in live and (name != DEFAULT_USER or live[name].enabled)]
+    names = [name for name in known if not may_stay_connected(live[name], wanted[name], categories)]
+    has_refused = any(name in SERVICE_USERS or DEFAULT_USER not in wanted for name in changed)
+    return [*names, DEFAULT_USER] if has_refused else names
+
+
+def _kill(user: str) -> list[str]:
+    return ["CLIENT", "KILL", "USER", user]
+
+
+def _is_replaying(link: Link) -> bool:
+    """Whether a server loads its own files. It replays them as `default`, and would skip what that user may not do."""
+    info = info_fields(text(link.ask("INFO")))
+    return info.get("loading") == "1" and info.get("master_sync_in_progress") != "1"
 
 
 def _set_user(name: str, user: User) -> list[str]:

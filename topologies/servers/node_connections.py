@@ -49,7 +49,8 @@ def endpoint(node: NodeEntry) -> tuple[str, int]:
 
 def plain_endpoint(node: NodeEntry) -> tuple[str, int]:
     """Where this machine reaches a node in plaintext, or would if the node accepted that."""
-    return node.host, _published(node, SENTINEL_PORT if node.is_sentinel else DATA_PORT)
+    _, port = min(node.published, default=(0, SENTINEL_PORT if node.is_sentinel else DATA_PORT))
+    return node.host, port
 
 
 def helper_endpoint(node: NodeEntry, octet: int) -> tuple[str, int]:
@@ -72,7 +73,8 @@ def address_remap(inventory: Inventory, in_network: bool) -> dict[str, tuple[str
     """Where clients reach what nodes announce as `address:port`, as far as it is elsewhere."""
     reach = inside_endpoint if in_network else endpoint
     ports = [(node, port) for node in inventory.nodes for port in dict.fromkeys((node.port, node.tls_port)) if port]
-    return {f"{node.address}:{port}": reach(node) for node, port in ports if reach(node) != (node.address, port)}
+    announced = {(inventory.announced_name or node.address, port): reach(node) for node, port in ports}
+    return {f"{host}:{port}": where for (host, port), where in announced.items() if where != (host, port)}
 
 
 def identity(stack: str, node: str) -> str:

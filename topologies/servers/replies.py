@@ -51,6 +51,7 @@ class ClusterNode:
     connected: bool
     slots: Slots
     open_slots: tuple[OpenSlot, ...] = ()
+    hostname: str = ""
 
     @property
     def is_primary(self) -> bool:
@@ -350,8 +351,8 @@ def _cluster_node(line: str) -> ClusterNode:
 @lru_cache(maxsize=1024)
 def _read_node(*fields: str) -> ClusterNode:
     """What the nodes of a cluster say about one of them is mostly the same."""
-    endpoint = fields[1].split(",", 1)[0].split("@", 1)[0]
-    address, _, port = endpoint.rpartition(":")
+    endpoint, hostname, *_ = f"{fields[1]},".split(",")
+    address, _, port = endpoint.partition("@")[0].rpartition(":")
     plain = [s for s in fields[6:] if not s.startswith("[")]
     return ClusterNode(
         node_id=fields[0],
@@ -363,6 +364,7 @@ def _read_node(*fields: str) -> ClusterNode:
         connected=fields[5] == "connected",
         slots=normalise(_range(s) for s in plain),
         open_slots=tuple(_open_slot(s) for s in fields[6:] if s.startswith("[")),
+        hostname=hostname,
     )
 
 

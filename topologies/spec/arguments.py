@@ -201,6 +201,8 @@ class NetworkArgs(TypedDict, total=False):
     """address of the Docker host on which ports are published; others than loopback need TLS"""
     port_base: int | None
     """published port = port_base + last part of the address; with TLS, 120 more from the 25th shard on"""
+    announce: str | None
+    """cluster only: localhost or a DNS name of the Docker host, to which nodes redirect their clients"""
 
 
 class RdbArgs(TypedDict, total=False):
@@ -307,6 +309,8 @@ class CommonArgs(TypedDict, total=False):
     """metrics, alerts and a live page; {} turns them on"""
     restore_from: RestoreFromArgs | None
     """the backup that a new stack gets its data from"""
+    password_only_login: bool
+    """also accept the password of `app` without a user name, as in redis://:PASSWORD@host"""
     users: Mapping[str, str]
     """further users: name and ACL rules in Redis's own syntax; passwords are generated"""
     parameters: Mapping[str, bool | int | float | str]

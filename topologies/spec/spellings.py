@@ -143,6 +143,12 @@ def _time_zone(value: Any) -> Any:
     return next((zone for zone in known_time_zones() if zone.lower() == value.strip().lower()), value)
 
 
+def _host_name(value: Any) -> Any:
+    if not isinstance(value, str):
+        return value
+    return None if as_flag(value) is False else value.strip().lower().removesuffix(".")
+
+
 def _monitoring(value: Any) -> Any:
     flag = as_flag(value)
     if flag is None:
@@ -155,5 +161,6 @@ _BY_FIELD: Mapping[str, Callable[[Any], Any]] = {
     "backup.schedule": _schedule,
     "backup.time_zone": _time_zone,
     "monitoring": _monitoring,
+    "network.announce": _host_name,
     "persistence.rdb.save": _save_points,
 }

@@ -181,6 +181,16 @@ class Inventory(_Frozen):
         return bool(self.spec.get("hosts"))
 
     @property
+    def announced_name(self) -> str | None:
+        """`network.announce`: the name that a cluster gives its clients in place of the nodes' addresses."""
+        name: str | None = self.spec.get("network", {}).get("announce")
+        return name
+
+    @property
+    def has_password_only_login(self) -> bool:
+        return bool(self.spec.get("password_only_login"))
+
+    @property
     def helper_host(self) -> str:
         """The Docker host for containers that belong to no node, such as clients of a drill."""
         return self.chosen_helper_host or self.docker_hosts[0]
@@ -207,7 +217,10 @@ class Inventory(_Frozen):
         """The node with this address inside the network; None when it is not part of this stack.
 
         The port only decides between nodes that share an address. While TLS is switched on or off, others know the former one.
+        Under the `announced_name`, the port alone decides.
         """
+        if address == self.announced_name:
+            return next((node for node in self.nodes if port in dict(node.published)), None)
         found = [node for node in self.nodes if node.address == address]
         return next((node for node in found if node.port == port), found[0] if found else None)
 

@@ -6,6 +6,7 @@ were measured; docs/performance.md says how.
 
 from collections.abc import Callable, Iterator
 
+from topologies.spec.checks.announce import announced_name
 from topologies.spec.checks.backup import certificate_authority, point_in_time, rehearsal, time_zone
 from topologies.spec.checks.engine import engine_and_image, traps_in_parameters
 from topologies.spec.checks.failover import cluster, lag_limits, restart_policy, stopping
@@ -39,6 +40,7 @@ CHECKS: tuple[Callable[[Spec], Iterator[SpecFinding]], ...] = (
     memory,
     eviction,
     network,
+    announced_name,
     encryption,
     rotation,
     hosts,

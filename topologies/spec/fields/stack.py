@@ -162,6 +162,9 @@ class NetworkSpec(_Model):
         ge=1024,
         description="published port = port_base + last part of the address; with TLS, 120 more from the 25th shard on",
     )
+    announce: str | None = Field(
+        None, description="cluster only: localhost or a DNS name of the Docker host, to which nodes redirect their clients"
+    )
 
 
 class HostSpec(_Model):
@@ -244,6 +247,9 @@ class Spec(_Model):
     backup: BackupSettings = BackupSettings()
     monitoring: MonitoringSettings | None = Field(None, description="metrics, alerts and a live page; {} turns them on")
     restore_from: RestoreFrom | None = Field(None, description="the backup that a new stack gets its data from")
+    password_only_login: Flag = Field(
+        False, description="also accept the password of `app` without a user name, as in redis://:PASSWORD@host"
+    )
     users: dict[str, str] = Field(
         default_factory=dict, description="further users: name and ACL rules in Redis's own syntax; passwords are generated"
     )
