@@ -1,5 +1,6 @@
 """Removes a Docker network, and tells why Docker refuses that."""
 
+import contextlib
 from collections.abc import Sequence
 from typing import Any
 
@@ -8,6 +9,9 @@ from docker.errors import APIError, NotFound
 from topologies.errors import ToolkitError
 
 IN_USE = "has active endpoints"
+
+MONITORING = "redis-topologies.monitoring"
+"""Label of the container that watches all stacks. It must not keep a network, and cannot start with one that is gone."""
 
 
 class NetworkInUse(ToolkitError):
@@ -27,6 +31,9 @@ class NetworkInUse(ToolkitError):
 def remove_network(client: Any, network_id: str) -> None:
     """Remove a network unless it is gone already; the caller has checked its labels. Raises NetworkInUse or APIError."""
     try:
+        for guest in client.api.containers(all=True, filters={"network": network_id, "label": MONITORING}):
+            with contextlib.suppress(NotFound):
+                client.api.disconnect_container_from_network(guest["Id"], network_id, force=True)
         client.api.remove_network(network_id)
     except NotFound:
         return

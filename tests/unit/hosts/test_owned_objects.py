@@ -78,7 +78,12 @@ class EngineWithNetworkInUse(Engine):
         return {"Name": name}
 
     def containers(self, filters: Any, **_: Any) -> list[dict[str, Any]]:
-        return [{"Names": [f"/{name}"]} for name in self.attached] if "network" in filters else super().containers(filters)
+        if "network" not in filters:
+            return super().containers(filters)
+        return [{"Id": name, "Names": [f"/{name}"]} for name in self.attached if "label" not in filters or name == "monitoring"]
+
+    def disconnect_container_from_network(self, container: str, _network: str, **_: Any) -> None:
+        self.attached = [name for name in self.attached if name != container]
 
 
 def test_a_network_that_docker_has_miscounted_does_not_hinder_the_next_run() -> None:
@@ -88,8 +93,8 @@ def test_a_network_that_docker_has_miscounted_does_not_hinder_the_next_run() -> 
 
 def test_containers_that_keep_a_network_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(owned_objects, "REMOVAL_SECONDS", 0.0)
-    with pytest.raises(CheckFailed, match="n0 is still used by web"):
-        remove_own(EngineWithNetworkInUse(labels("rehearsal", "shop"), attached=["web"]), "rehearsal", "shop")
+    with pytest.raises(CheckFailed, match="n0 is still used by web;"):
+        remove_own(EngineWithNetworkInUse(labels("rehearsal", "shop"), attached=["monitoring", "web"]), "rehearsal", "shop")
 
 
 def test_what_cannot_be_removed_is_named_after_the_rest_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
