@@ -15,7 +15,11 @@ from docker.errors import DockerException
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observation import Observation, closed_reason, observe
 from topologies.health.parameters import declared_limits
+from topologies.hosts import owned_objects
+from topologies.hosts.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
 from topologies.hosts.node_containers import Containers
+from topologies.plan.nodes import LABEL_PREFIX
+from topologies.progress import Report
 from topologies.servers.closed_for_restore import CHECK, FILE, is_for_migration, is_given_up, with_closed_for
 from topologies.servers.declared_users import user_changes, users_for
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Command, Fleet, Link, Refused, title_of
@@ -23,6 +27,7 @@ from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 T = TypeVar("T")
 
+PURPOSE = "volume-closer"
 ANSWER_SECONDS = 30.0
 FOLDER = "/data"
 NOT_EMPTY = "it is not empty"
@@ -40,13 +45,19 @@ def close_empty_volume(client: Any, image: str, volume: str, backup: str) -> str
     server's user.
     """
     try:
-        client.containers.run(
-            image, ["-c", CLOSE_VOLUME], entrypoint="sh", user="0:0", network_mode="none", remove=True,
-            volumes={volume: {"bind": FOLDER, "mode": "rw"}}, environment={"BACKUP": backup},
-        )  # fmt: skip
-    except DockerException as error:
-        output = getattr(error, "stderr", None)
-        return output.decode(errors="replace").strip() if isinstance(output, bytes) and output else str(error)
+        stack = (client.api.inspect_volume(volume)["Labels"] or {}).get(f"{LABEL_PREFIX}.stack", "")
+        closer = ContainerDescription(
+            image=image,
+            command=["sh", "-c", CLOSE_VOLUME],
+            labels=owned_objects.labels(PURPOSE, stack),
+            environment={"BACKUP": backup},
+            user=ROOT,
+            capabilities=["CHOWN", "DAC_OVERRIDE"],  # the folder belongs to the server's user, whom only the image knows
+            mounts=[Mount(volume, FOLDER, writable=True)],
+        )
+        run_container(client, closer)
+    except (ContainerFailed, DockerException) as error:
+        return str(error)
     return None
 
 
@@ -159,7 +170,7 @@ def closed_purposes(access: Access, observation: Observation) -> set[str | None]
 
 
 @contextlib.contextmanager
-def telling_what_stays_closed(access: Access, report: Callable[[str], None]) -> Iterator[None]:
+def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
     """When a restore fails or is interrupted, report which nodes it has left closed, and the way out."""
     try:
         yield
@@ -170,7 +181,7 @@ def telling_what_stays_closed(access: Access, report: Callable[[str], None]) -> 
         raise
 
 
-def align_replicas(access: Access, observation: Observation, report: Callable[[str], None]) -> None:
+def align_replicas(access: Access, observation: Observation, report: Report) -> None:
     """Close replicas whose primary is closed, as new ones are not, and open those whose primary is open."""
     changes = replica_changes(observation, access.inventory)
     for backup in set(changes.values()):

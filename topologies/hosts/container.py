@@ -93,6 +93,8 @@ class ContainerDescription:
     stop_seconds: int | None = None
     health: HealthCheck | None = None
     auto_remove: bool = False
+    open_stdin: bool = False
+    """Stdin stays open until the first client that attaches to it disconnects."""
 
     def __post_init__(self) -> None:
         if not self.labels:
@@ -167,6 +169,8 @@ def api_config(description: ContainerDescription) -> dict[str, Any]:
         "Hostname": description.hostname,
         "Env": _pairs(description.environment),
         "User": description.user,
+        "OpenStdin": description.open_stdin,
+        "StdinOnce": description.open_stdin,
         "StopTimeout": description.stop_seconds,
         "ExposedPorts": {f"{port.inside}/tcp": {} for port in description.ports},
         "Volumes": {mount.target: {} for mount in description.mounts if mount.source is None},

@@ -13,6 +13,7 @@ from docker.errors import DockerException
 
 from topologies.errors import CheckFailed
 from topologies.hosts import owned_objects
+from topologies.hosts.container import ContainerDescription, Mount, temporary_container
 from topologies.hosts.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
 
@@ -29,15 +30,15 @@ def copy_to_volume(stack: str, volume: str, image: str, files: Mapping[str, str]
     Folders are made where they are missing, and other files stay. `host` is that of `docker_client`. Raises CheckFailed.
     """
     client = docker_client(host)
+    writer = ContainerDescription(
+        image=image,
+        command=["true"],
+        labels=owned_objects.labels(VOLUME_WRITER, stack),
+        mounts=[Mount(volume, FOLDER, writable=True)],
+    )
     try:
-        container = client.api.create_container(
-            image, ["true"], entrypoint=["true"], labels=owned_objects.labels(VOLUME_WRITER, stack),
-            host_config=client.api.create_host_config(binds=[f"{volume}:{FOLDER}"], network_mode="none"),
-        )["Id"]  # fmt: skip
-        try:
-            client.api.put_archive(container, FOLDER, archive(files))
-        finally:
-            client.api.remove_container(container, force=True)
+        with temporary_container(client, writer) as container:
+            container.put_archive(FOLDER, archive(files))
     except DockerException as error:
         raise CheckFailed(f"files cannot be copied to the volume {volume}: {error}; run the same command again") from None
     finally:

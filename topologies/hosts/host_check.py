@@ -14,6 +14,7 @@ from docker.errors import DockerException
 from topologies.byte_sizes import format_bytes
 from topologies.errors import Unreachable
 from topologies.hosts import network_probe, owned_objects
+from topologies.hosts.container import ROOT, ContainerDescription, run_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
@@ -92,17 +93,15 @@ def with_network(facts: Sequence[HostFacts], hosts: Mapping[str, HostSpec], stac
 
     def probe(name: str) -> dict[str, Any]:
         others = {other: hosts[other].address for other in names if other != name}
-        client: Any = docker_client(hosts[name].docker)
-        output = client.containers.run(
-            CLIENT_IMAGE,
-            ["python3", "-c", Path(network_probe.__file__).read_text(), name, hosts[name].address, json.dumps(others)],
-            network_mode="host",
-            cap_drop=["ALL"],
-            cap_add=["NET_RAW"],
-            remove=True,
+        prober = ContainerDescription(
+            image=CLIENT_IMAGE,
+            command=["python3", "-c", Path(network_probe.__file__).read_text(), name, hosts[name].address, json.dumps(others)],
             labels=owned_objects.labels(PURPOSE, stack),
+            user=ROOT,
+            capabilities=["NET_RAW"],
+            network="host",
         )
-        found: dict[str, Any] = json.loads(output)
+        found: dict[str, Any] = json.loads(run_container(docker_client(hosts[name].docker), prober))
         return found
 
     with ThreadPoolExecutor(max(1, len(names))) as pool:

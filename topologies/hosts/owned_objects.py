@@ -6,7 +6,6 @@ may be removed, never a name: a run removes its own objects, and those of runs t
 
 import json
 import os
-import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -17,6 +16,7 @@ from docker.errors import APIError, NotFound
 from topologies.errors import CheckFailed
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.stack.runs import is_dead, this_run
+from topologies.waiting import Wait
 
 PURPOSE = "redis-topologies.purpose"
 STACK = "redis-topologies.for-stack"
@@ -87,17 +87,16 @@ def remove_all(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
 
 def _remove(client: Any, purpose: str, stack: str, wanted: Callable[[str], bool]) -> list[OwnedObject]:
     chosen = [one for one in find(client, purpose, stack) if wanted(one.run)]
-    left, deadline = list(chosen), time.monotonic() + REMOVAL_SECONDS
+    left, wait = list(chosen), Wait(f"the removal of a {purpose} of stack {stack}", REMOVAL_SECONDS, POLL_SECONDS)
     while True:
         problems = _removal_problems(client, left)
         # An empty network that Docker has miscounted is in nobody's way. A run after the engine's next start removes it.
         if all(isinstance(problem, NetworkInUse) and not problem.containers for problem in problems.values()):
             return [one for one in chosen if one not in problems]
-        if time.monotonic() > deadline:
-            listed = "; ".join(f"{one.kind} {one.name}: {_reason(problem)}" for one, problem in problems.items())
+        listed = "; ".join(f"{one.kind} {one.name}: {_reason(problem)}" for one, problem in problems.items())
+        if not wait.pause(listed):
             raise CheckFailed(f"what was made for a {purpose} of stack {stack} cannot be removed: {listed}")
         left = list(problems)
-        time.sleep(POLL_SECONDS)
 
 
 def _removal_problems(client: Any, objects: Sequence[OwnedObject]) -> dict[OwnedObject, Exception]:

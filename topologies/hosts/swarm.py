@@ -1,6 +1,5 @@
 """Joins the Docker hosts of a stack to one swarm, whose overlay network connects their containers. No Swarm service is used."""
 
-import time
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
@@ -10,6 +9,7 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.spec.fields.stack import HostSpec
+from topologies.waiting import Wait, wait_until
 
 PORT = 2377
 ADDRESS_POOL = ["10.214.0.0/16"]
@@ -100,9 +100,9 @@ def unknown_managers(members: Iterable[Mapping[str, Any]], known: Collection[str
 
 def _remove(client: Any, member: Mapping[str, Any]) -> None:
     client.api.update_node(member["ID"], member["Version"]["Index"], {**member["Spec"], "Role": "worker"})
-    deadline = time.monotonic() + NOTICED_SECONDS
-    while "ManagerStatus" in client.api.inspect_node(member["ID"]) and time.monotonic() < deadline:
-        time.sleep(POLL_SECONDS)  # the others agree on that first
+    wait = Wait("the managers to agree on the demotion", NOTICED_SECONDS, POLL_SECONDS)
+    while "ManagerStatus" in client.api.inspect_node(member["ID"]) and wait.pause():
+        pass
     client.api.remove_node(member["ID"], force=True)
 
 
@@ -120,40 +120,32 @@ def outdated_members(members: Iterable[Mapping[str, Any]], addresses: Collection
 
 def _await_lost(client: Any, address: str) -> dict[str, Any] | None:
     """The member at an address, once the others have noticed that it is gone; None without one. Raises CheckFailed."""
-    deadline = time.monotonic() + NOTICED_SECONDS
-    while True:
-        addresses = {_address(one): one for one in client.api.nodes()}
-        member = addresses.get(address)
-        if member is None or member["Status"]["State"] == DOWN:
-            return member
-        if time.monotonic() > deadline:
+    wait = Wait(f"the other hosts to miss {address}", NOTICED_SECONDS, POLL_SECONDS)
+    while (member := {_address(one): one for one in client.api.nodes()}.get(address)) and member["Status"]["State"] != DOWN:
+        if not wait.pause():
             raise CheckFailed(f"the other hosts still see {address}, so it is not lost")
-        time.sleep(POLL_SECONDS)
+    return member
 
 
 def await_leader(clients: Iterable[Any]) -> None:
     """Wait while the managers elect a leader, which takes some seconds after hosts were started, but not for too long."""
-    deadline = time.monotonic() + LEADER_SECONDS
+    wait = Wait("a leader of the swarm", LEADER_SECONDS, POLL_SECONDS)
     for client in clients:
-        while (info := client.info())["Swarm"]["ControlAvailable"] and not managed_swarm(info) and time.monotonic() < deadline:
-            time.sleep(POLL_SECONDS)
+        while (info := client.info())["Swarm"]["ControlAvailable"] and not managed_swarm(info) and wait.pause():
+            pass
 
 
 def _await_ready(client: Any, count: int) -> None:
     """Wait until the managers see each other. Raises CheckFailed."""
-    deadline, state = time.monotonic() + READY_SECONDS, "no answer"
-    while time.monotonic() < deadline:
+
+    def missing() -> str | None:
         try:
             members = client.api.nodes()
         except APIError as error:  # no leader yet
-            state = str(error.explanation or error)
-        else:
-            ready = [one for one in members if one["Status"]["State"] == "ready" and "ManagerStatus" in one]
-            addresses = {*map(_address, ready)}
-            if len(addresses) == len(ready) >= count:  # else nobody has missed the former member at one of them yet
-                return
-            state = f"{len(ready)} of {count} hosts are ready"
-        time.sleep(POLL_SECONDS)
-    raise CheckFailed(
-        f"the hosts have joined, but do not see each other ({state}); open TCP 2377 and 7946, UDP 7946 and 4789 between them"
-    )
+            return str(error.explanation or error)
+        ready = [one for one in members if one["Status"]["State"] == "ready" and "ManagerStatus" in one]
+        # With two at one address, nobody has missed the former member there yet.
+        return None if len({*map(_address, ready)}) == len(ready) >= count else f"{len(ready)} of {count} hosts are ready"
+
+    remedy = "open TCP 2377 and 7946, UDP 7946 and 4789 between them"
+    wait_until("the hosts that have joined to see each other", missing, READY_SECONDS, POLL_SECONDS, remedy=remedy)

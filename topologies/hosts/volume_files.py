@@ -10,12 +10,14 @@ from docker.errors import NotFound
 from docker.models.containers import Container
 
 from topologies.hosts import owned_objects
+from topologies.hosts.container import ContainerDescription, Mount, temporary_container
 from topologies.hosts.engine_state import EngineState, FoundVolume, stack_of
 from topologies.plan.config_files import CONFIG, DATA
 from topologies.plan.nodes import LABEL_PREFIX, Plan
 
 VOLUME_READER = "volume-reader"
 """Purpose of the containers that this module creates."""
+FOLDER = "/volumes"
 VOLUMES_AT_ONCE = 8
 """Volumes that share such a container. Creating one takes long, but Docker mounts all of its volumes again for every file."""
 LEFT = "left the stack\n"
@@ -32,18 +34,12 @@ def read_files(client: docker.DockerClient, stack: str, volumes: Sequence[str], 
     found: dict[str, str | None] = {}
     for start in range(0, len(volumes), VOLUMES_AT_ONCE):
         several = volumes[start : start + VOLUMES_AT_ONCE]
-        container = client.containers.create(
-            image,
-            ["true"],
-            entrypoint=["true"],
-            volumes={volume: {"bind": f"/data/{volume}", "mode": "ro"} for volume in several},
-            network_disabled=True,
-            labels=owned_objects.labels(VOLUME_READER, stack),
+        mounts = [Mount(volume, f"{FOLDER}/{volume}") for volume in several]
+        reader = ContainerDescription(
+            image=image, command=["true"], labels=owned_objects.labels(VOLUME_READER, stack), mounts=mounts
         )
-        try:
-            found |= {volume: _read(container, f"{volume}/{path}") for volume in several}
-        finally:
-            container.remove(force=True)
+        with temporary_container(client, reader) as container:
+            found |= {volume: _read(container, f"{volume}/{path}", FOLDER) for volume in several}
     return found
 
 

@@ -24,8 +24,8 @@ def container_resource(
     An input that is added or changed here replaces the nodes of every stack. The provider cannot limit `pids`, and removes
     anonymous volumes with their container.
     """
-    if description.device_rules or description.oom_score or description.auto_remove:
-        raise ValueError(f"{description.name} is a Pulumi resource, so it cannot have device_rules, oom_score or auto_remove")
+    if description.device_rules or description.oom_score or description.auto_remove or description.open_stdin:
+        raise ValueError(f"the Pulumi resource {name} cannot have device_rules, oom_score, auto_remove or open_stdin")
 
     def resolved(text: str) -> pulumi.Input[str]:
         return outputs.get(text, text)

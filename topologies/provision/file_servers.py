@@ -6,13 +6,16 @@ from collections.abc import Mapping, Sequence
 import pulumi
 import pulumi_docker as docker
 
+from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.job.run_job import LABEL
-from topologies.backup.point_in_time.file_server import NODES, PORT
+from topologies.backup.point_in_time.file_server import PORT
+from topologies.hosts.container import DEFAULT_NETWORK, ROOT, ContainerDescription, Mount, Port
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
-from topologies.provision.backup_agent import OF_HELPERS
+from topologies.provision.backup_agent import READ_NODE_FILES, node_mounts
 from topologies.provision.backup_agent_files import SERVE_FILES, file_server_code, file_server_name
-from topologies.provision.docker_hosts import HostResources, label_args
+from topologies.provision.container_resource import container_resource
+from topologies.provision.docker_hosts import HostResources
 
 
 def file_servers(
@@ -32,22 +35,19 @@ def _file_server(
         opts=pulumi.ResourceOptions(parent=parent, provider=host.provider),
     )
     release = hashlib.sha256(file_server_code().encode()).hexdigest()[:16]  # another one replaces the container
-    return docker.Container(
-        plan.shared_resource_name("file-server", docker_host),
+    description = ContainerDescription(
+        image=CLIENT_IMAGE,
+        command=["python3", "-c", SERVE_FILES],
+        labels={**plan.labels, LABEL: plan.stack, f"{LABEL_PREFIX}.release": release},
         name=file_server_name(plan),
-        image=image.image_id,
-        command=["-c", SERVE_FILES],
-        tmpfs={"/tmp": "rw,noexec,nosuid,nodev,size=16m"},  # noqa: S108 - inside the container
-        capabilities=docker.ContainerCapabilitiesArgs(drops=["ALL"], adds=["DAC_READ_SEARCH"]),
-        labels=label_args({**plan.labels, LABEL: plan.stack, f"{LABEL_PREFIX}.release": release}),
-        volumes=[
-            docker.ContainerVolumeArgs(volume_name=plan.config_volume, container_path=CONFIG, read_only=True),
-            *(
-                docker.ContainerVolumeArgs(volume_name=node.volume, container_path=f"{NODES}/{node.name}", read_only=True)
-                for node in plan.on_host(docker_host).data_nodes
-            ),
-        ],
-        ports=[docker.ContainerPortArgs(internal=PORT, external=plan.file_server_port, ip=plan.host_address(docker_host))],
-        **OF_HELPERS,
-        opts=pulumi.ResourceOptions(parent=parent, provider=host.provider, depends_on=list(after), delete_before_replace=True),
+        user=ROOT,
+        capabilities=READ_NODE_FILES,
+        mounts=[Mount(plan.config_volume, CONFIG), *node_mounts(plan.on_host(docker_host).data_nodes)],
+        network=DEFAULT_NETWORK,
+        ports=[Port(PORT, plan.file_server_port, plan.host_address(docker_host))],
+        memory_mib=MEMORY_MIB,
+        restart="unless-stopped",
     )
+    opts = pulumi.ResourceOptions(parent=parent, provider=host.provider, depends_on=list(after), delete_before_replace=True)
+    name = plan.shared_resource_name("file-server", docker_host)
+    return container_resource(name, description, {CLIENT_IMAGE: image.image_id}, opts)

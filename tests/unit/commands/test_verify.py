@@ -50,7 +50,7 @@ def test_waiting_ends_as_soon_as_nothing_is_missing() -> None:
 
 
 def test_waiting_in_vain_tells_what_was_missing_at_last() -> None:
-    with pytest.raises(AssertionError, match="a pig with wings did not come about within 0 s; at last: wings"):
+    with pytest.raises(AssertionError, match="timed out after 0 s waiting for a pig with wings: wings"):
         wait_until("a pig with wings", lambda: "wings", 0)
 
 

@@ -25,7 +25,7 @@ CHANGES = {
     "mounts": [Mount("volume", "/mnt")], "network": "bridge", "address": "10.0.0.2", "ports": [Port(80)],
     "extra_hosts": {"a": "host-gateway"}, "memory_mib": None, "tmp_mib": 1, "pids": None, "cpu_shares": 2, "oom_score": 1,
     "ulimits": {"nofile": 1}, "sysctls": {"a": "b"}, "restart": "always", "stop_seconds": 1,
-    "health": HealthCheck(["CMD", "true"], 1, 1, 1), "auto_remove": True,
+    "health": HealthCheck(["CMD", "true"], 1, 1, 1), "auto_remove": True, "open_stdin": True,
 }  # fmt: skip
 
 
@@ -49,7 +49,7 @@ def test_no_field_is_ignored(name):
         with pytest.raises(ValueError, match="ends with its caller"):
             run_command(changed)
     else:
-        assert run_command(changed) != run_command(PLAIN) or name == "auto_remove"
+        assert run_command(changed) != run_command(PLAIN) or name in ("auto_remove", "open_stdin")
 
 
 def test_mounts_are_read_only_and_ports_on_loopback_unless_it_says_otherwise():

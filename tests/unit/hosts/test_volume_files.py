@@ -18,12 +18,17 @@ class Engine:
 
     def __init__(self, files: Mapping[str, str]) -> None:
         self.files, self.created, self.removed = files, list[set[str]](), 0
-        self.containers = self
+        self.api = self.containers = self
+        self.id = "reader"
         self._mounted: dict[str, str] = {}
 
-    def create(self, _image: str, _command: list[str], volumes: Mapping[str, Any], **_options: Any) -> "Engine":
-        self.created.append(set(volumes))
-        self._mounted = {mount["bind"]: volume for volume, mount in volumes.items()}
+    def create_container_from_config(self, config: Mapping[str, Any], _name: None) -> dict[str, str]:
+        binds = [bind.split(":") for bind in config["HostConfig"]["Binds"]]
+        self._mounted = {folder: volume for volume, folder, _ in binds}
+        self.created.append(set(self._mounted.values()))
+        return {"Id": self.id}
+
+    def get(self, _id: str) -> "Engine":
         return self
 
     def get_archive(self, path: str) -> tuple[Iterator[bytes], None]:
@@ -38,8 +43,8 @@ class Engine:
             archive.addfile(member, io.BytesIO(text.encode()))
         return iter([packed.getvalue()]), None
 
-    def remove(self, force: bool) -> None:
-        self.removed += force
+    def remove(self, force: bool, v: bool) -> None:
+        self.removed += force and v
 
 
 @pytest.mark.parametrize("shards", [3, 48])
