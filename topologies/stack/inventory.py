@@ -4,12 +4,15 @@
 """
 
 from collections.abc import Collection, Mapping
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError, field_validator
 
 from topologies.errors import InvalidInput, Unreachable, UsageError
 from topologies.spec.host_names import LOCAL_HOST
+
+if TYPE_CHECKING:
+    from topologies.spec.fields.stack import Spec
 
 SCHEMA_VERSION = 1
 DEFAULT_DATABASES = 16
@@ -145,6 +148,13 @@ class Inventory(_Frozen):
         if isinstance(value, list):
             return [cls._with_integers(item) for item in value]
         return int(value) if isinstance(value, float) and value.is_integer() else value
+
+    @property
+    def declared(self) -> "Spec":
+        """The spec that the stack was deployed with."""
+        from topologies.spec.stored import stored_spec  # noqa: PLC0415 - the models take long to load
+
+        return stored_spec({"topology": self.topology, **self.spec})
 
     @property
     def published_primary(self) -> str | None:
