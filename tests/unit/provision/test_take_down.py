@@ -74,6 +74,8 @@ class Containers:
 
     def __call__(self, all: bool, filters: dict[str, list[str]]) -> list[dict[str, Any]]:
         assert all
+        if "network" in filters:  # no monitoring container has joined it
+            return []
         return self._engine._found(filters, {"Id": "c", "Names": ["/any-name"], "Labels": {}, "State": "running"})
 
 
