@@ -1,7 +1,6 @@
 """What servers have in their files: waits until they are written, and lets servers write a snapshot."""
 
 import shlex
-import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -12,6 +11,7 @@ from topologies.hosts.node_containers import Containers, run_script
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.waiting import Wait
 
 WRITE_SECONDS = 900.0
 """Longest time for writing all data of a node once."""
@@ -68,11 +68,10 @@ def await_rewritten(link: Link) -> Files:
 
 
 def _await(link: Link, has_ended: Callable[[Files], bool]) -> Files:
-    deadline = time.monotonic() + WRITE_SECONDS
+    wait = Wait(f"{link.node.name} to finish writing its data", WRITE_SECONDS, POLL_SECONDS)
     while not has_ended(found := files(text(link.ask("INFO", "persistence")))):
-        if time.monotonic() > deadline:
-            raise Undetermined(f"{link.node.name} still writes its data after {WRITE_SECONDS:g} s; last state: {found}")
-        time.sleep(POLL_SECONDS)
+        if not wait.pause(found):
+            raise Undetermined(wait.timeout_message)
     return found
 
 

@@ -5,7 +5,6 @@ each new one is made the new way. Ports that are not declared any more are close
 (`parameters.py`).
 """
 
-import time
 from collections.abc import Callable, Iterable, Mapping
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
@@ -18,6 +17,7 @@ from topologies.servers.node_connections import Fleet, Link, endpoint, plain_end
 from topologies.servers.replies import Replication, Reply, role
 from topologies.servers.tls_handshake import fingerprint_at
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.waiting import Wait
 
 LINK_PARAMETERS = ("tls-replication", "tls-cluster")
 """With which protocol a node opens connections to the others."""
@@ -26,7 +26,6 @@ PROBE_SECONDS = 1.0
 RESTART_SECONDS = 15.0
 BUSY_SECONDS = 30.0
 """Nodes of a large cluster that have just started are busy with handshakes."""
-POLL_SECONDS = 0.1
 
 
 def certificate_files(node: NodeEntry) -> dict[str, str]:
@@ -106,13 +105,12 @@ def _all(fleet: Fleet, names: Iterable[str], do: Callable[[Link], object]) -> No
         link.ensure_ours()
         return do(link)
 
-    deadline = time.monotonic() + BUSY_SECONDS
+    wait = Wait("busy nodes to answer", BUSY_SECONDS)
     while errors := {name: one for name, one in fleet.each(checked, names).items() if isinstance(one, ToolkitError)}:
-        for error in errors.values():
-            if not isinstance(error, Unreachable) or time.monotonic() > deadline:
-                raise error
+        error = min(errors.values(), key=lambda error: isinstance(error, Unreachable))
+        if not (isinstance(error, Unreachable) and wait.pause(error)):
+            raise error
         names = list(errors)
-        time.sleep(POLL_SECONDS)
 
 
 def _reconnect(fleet: Fleet, inventory: Inventory, names: Iterable[str]) -> list[str]:
@@ -143,11 +141,10 @@ def _restart_sentinels(inventory: Inventory, report: Report, is_other_trust: boo
         assert containers is not None  # noqa: S101 - narrows the type
         report(f"{node.name} restarts to read its ports and certificates")
         containers.restart(node)
-        deadline = time.monotonic() + RESTART_SECONDS
+        wait = Wait(f"{node.name} to answer", RESTART_SECONDS)
         while not is_redis_at(endpoint(node), PROBE_SECONDS, inventory.ca):
-            if time.monotonic() > deadline:
+            if not wait.pause():
                 raise CheckFailed(f"{node.name} does not answer after its restart: {containers.last_words(node)}")
-            time.sleep(POLL_SECONDS)
     return [node.name for node in outdated]
 
 

@@ -37,6 +37,7 @@ from topologies.servers.replies import info_fields, items, role, sentinel_entry,
 from topologies.servers.timeouts import LEAVING_TIMEOUTS
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.switchover import switchover
+from topologies.waiting import Wait
 
 ROUNDS = 5
 """Each round of handing over and moving slots leaves less to do, unless nodes fail in between."""
@@ -110,7 +111,7 @@ def _await_staying(access: Access) -> None:
     Raises Unreachable after the time that a stack has to reach its shape.
     """
     inventory = access.inventory
-    deadline = time.monotonic() + default_seconds(inventory)
+    wait = Wait("the data nodes to answer", default_seconds(inventory), POLL_SECONDS)
     with Fleet(access, inventory.data_nodes) as fleet:
         while True:
             observation = look(fleet, inventory)
@@ -118,12 +119,11 @@ def _await_staying(access: Access) -> None:
             silent = [node for node in observation.nodes if not node.reachable]
             if not silent:
                 return
-            if time.monotonic() > deadline:
+            if not wait.pause(silent[0].problem):
                 raise Unreachable(
                     f"stack {inventory.stack} keeps its sentinels, which go on watching, because {silent[0].problem}; bring "
                     f"{', '.join(node.name for node in silent)} back first (`redis-topologies up --stack {inventory.stack}`)"
                 )
-            time.sleep(POLL_SECONDS)
 
 
 def _stop_watching(fleet: Fleet, sentinels: Collection[NodeEntry], report: Report) -> None:
@@ -218,20 +218,18 @@ def _progress(report: Report) -> Callable[[Progress], None]:
 
 def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[NodeEntry], report: Report) -> None:
     """All nodes that stay forget those that leave once these serve nothing."""
-    deadline = time.monotonic() + FORGET_SECONDS
+    wait = Wait(f"{_names(leaving)} to leave", FORGET_SECONDS, POLL_SECONDS)
     while True:
         observation = look(fleet, whole.inventory)
         _require_empty(observation, leaving)
         step = decide_departure(observation, target, leaving)
         if step.is_done:
             break
-        if time.monotonic() > deadline:
-            awaited = "; ".join(dict.fromkeys(wait.text for wait in step.waits)) or "the others to forget them"
-            raise CheckFailed(f"{_names(leaving)} could not leave within {FORGET_SECONDS:g} s; still waiting for {awaited}")
         for line in dict.fromkeys(action.text for action in step.actions if action.text):
             report(line)
         act(fleet, step.actions, whole.credentials)
-        time.sleep(POLL_SECONDS)
+        if not wait.pause("; ".join(dict.fromkeys(awaited.text for awaited in step.waits)) or "the others still know them"):
+            raise CheckFailed(wait.timeout_message)
 
 
 def _reset_node(link: Link) -> None:

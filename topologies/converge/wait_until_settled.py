@@ -1,6 +1,5 @@
 """Waits until all nodes agree and are in sync: before and after a restart, a replacement, a repair."""
 
-import time
 from collections.abc import Callable
 
 from topologies.converge.restart_order import is_copying
@@ -10,12 +9,12 @@ from topologies.health.problems import shape_problems
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
+from topologies.waiting import Wait
 
 PATIENCE_SECONDS = 120.0
 """Time for a restarted node to answer, and for all to agree again."""
 COPY_SECONDS = 900.0
 """The same while some node loads or copies its data."""
-POLL_SECONDS = 0.1
 
 
 def await_settled(
@@ -31,19 +30,17 @@ def await_settled(
     """
     inventory = containers.inventory
     silent_nodes = SilentNodes(inventory, report, connect=lambda _: containers)
-    quiet_since = time.monotonic()
-    began = quiet_since
+    quiet, whole = Wait("the nodes to settle", PATIENCE_SECONDS), Wait("the nodes to copy their data", COPY_SECONDS)
     while True:
         observation = look(fleet, inventory)
         problem = problem_of(observation)
-        now = time.monotonic()
         if is_copying(observation):
-            quiet_since = now
-        if problem is None or now - quiet_since > PATIENCE_SECONDS or now - began > COPY_SECONDS:
+            quiet.restart()
+        if problem is None or not (quiet.left and whole.left):
             return observation, problem
         if failed := silent_nodes.check(observation, ignored=[taken] if taken else []):
             return observation, failed
-        time.sleep(POLL_SECONDS)
+        quiet.pause(problem)
 
 
 def await_agreement(fleet: Fleet, containers: Containers, report: Report) -> str | None:
