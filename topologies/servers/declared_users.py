@@ -82,7 +82,8 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
         ["ACL", "DELUSER", name] if name not in wanted and name != DEFAULT_USER else _set_user(name, wanted.get(name, User()))
         for name in others
     ]
-    return problems, [*commands, *map(_kill, _to_disconnect(others, wanted, live, categories)), *locking]
+    kills = [_kill(name) for name in _to_disconnect(others, wanted, live, categories)]
+    return problems, [*commands, *(kill for kill in kills if kill not in locking), *locking]
 
 
 def _to_disconnect(changed: list[str], wanted: Mapping[str, User], live: Mapping[str, User], categories: Categories) -> list[str]:
