@@ -339,6 +339,7 @@ def line_problem(seen: ClusterNode, own: ClusterNode) -> str | None:
     checks = (
         (seen.is_failing, "sees as failing"),
         (seen.address != own.address, "has an old address of"),
+        (seen.hostname != own.hostname, "does not know the announced name of"),
         (seen.is_primary != own.is_primary, "sees another role of"),
         (seen.primary_id != own.primary_id, "sees another primary of"),
         (seen.slots != own.slots, "sees other slots of"),
