@@ -53,6 +53,9 @@ def current_connection(stack: str, user: str) -> dict[str, Any]:
     password = access.credentials.password(user)
     if connection["topology"] == "replication":
         connection = with_primary(connection, access.inventory, primary_name(access))
+    if user == connection["username"]:
+        return connection
+    connection.pop("password_only_login", None)
     return with_login(connection, user, password) | {"username": user, "password": password}
 
 
@@ -71,7 +74,7 @@ def url_of(connection: Mapping[str, Any], side: str) -> str:
     if "sentinels" not in addresses:
         return str(addresses["url"])
     scheme = "rediss+sentinel" if "ca" in connection else "redis+sentinel"
-    login = _login(connection["username"], connection["password"])
+    login = _login("" if connection.get("password_only_login") else connection["username"], connection["password"])
     return f"{scheme}://{login}@{_joined(addresses['sentinels'])}/{addresses['service']}"
 
 
@@ -83,6 +86,7 @@ def variables(connection: Mapping[str, Any], side: str) -> dict[str, str]:
         "REDIS_USERNAME": connection["username"],
         "REDIS_PASSWORD": connection["password"],
         "REDIS_TLS": "true" if "ca" in connection else "false",
+        "REDIS_NETWORK": connection["network"],
     }
     if "sentinels" in addresses:
         return found | {"REDIS_SENTINELS": _joined(addresses["sentinels"]), "REDIS_SENTINEL_SERVICE": addresses["service"]}

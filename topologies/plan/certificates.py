@@ -26,4 +26,5 @@ def certified_names(plan: Plan) -> dict[str, list[str]]:
 
 def _names(plan: Plan, node: PlannedNode) -> list[str]:
     published = [node.host] if plan.spec.network.publish else []
-    return list(dict.fromkeys([node.announced_address, LOOPBACK, *published, node.name, node.container, "localhost"]))
+    announced = [plan.spec.network.announce] if plan.spec.network.announce else []
+    return list(dict.fromkeys([node.announced_address, LOOPBACK, *published, node.name, node.container, "localhost", *announced]))

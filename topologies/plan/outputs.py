@@ -128,12 +128,13 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
     ports as long as they are open. The `url` leads to the node called `primary`, by default to the first one.
     """
     password = passwords[APPLICATION_USER]
+    user, name = "" if plan.spec.password_only_login else APPLICATION_USER, plan.spec.network.announce
     leader = next((node for node in plan.data_nodes if node.name == primary), plan.primaries[0])
 
     def side(at: Any, scheme: str) -> dict[str, Any]:
         nodes = [list(at(node)) for node in plan.data_nodes]
         host, port = at(leader)
-        first = f"{scheme}://{APPLICATION_USER}:{password}@{host}:{port}/0"
+        first = f"{scheme}://{user}:{password}@{host}:{port}/0"
         if plan.spec.topology == "standalone":
             return {"url": first}
         if plan.spec.topology == "replication":
@@ -156,17 +157,20 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
 
     plain = sides(
         lambda node: (node.client_address, node.plain_port),
-        lambda node: reach(node, node.plain_port, node.plain_host_port),
+        lambda node: (name, node.plain_port) if name else reach(node, node.plain_port, node.plain_host_port),
         "redis",
     )
     encrypted = sides(
-        lambda node: (node.client_address, node.tls_port), lambda node: reach(node, node.tls_port, node.tls_host_port), "rediss"
+        lambda node: (node.client_address, node.tls_port),
+        lambda node: (name, node.tls_port) if name else reach(node, node.tls_port, node.tls_host_port),
+        "rediss",
     )
     tls = plan.spec.tls
     return {
         "topology": plan.spec.topology,
         "username": APPLICATION_USER,
         "password": password,
+        **({"password_only_login": True} if plan.spec.password_only_login else {}),
         "timing": timing(plan.spec),
         "network": plan.network,
         **({**encrypted, "ca": ca} if tls.is_on else plain),
@@ -189,7 +193,7 @@ def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str)
 def _remap(plan: Plan, at: Callable[[PlannedNode], tuple[str, int]]) -> dict[str, str]:
     """Where clients reach what nodes announce, as far as it is elsewhere."""
     announced = {
-        (node.client_address, port): at(node)
+        (plan.spec.network.announce or node.client_address, port): at(node)
         for node in plan.nodes
         for port in (node.port, node.tls_port, node.plain_port)
         if port

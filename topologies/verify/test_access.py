@@ -107,8 +107,11 @@ def test_a_wrong_password_is_refused(node: Subject, user: str) -> None:
         client.ping()
 
 
-def test_nobody_can_log_in_as_the_default_user(node: Subject) -> None:
+def test_the_default_user_is_off_or_the_same_as_the_application_user(node: Subject) -> None:
     user = pairs(node.ask("ACL", "GETUSER", "default"))
+    if node.access.inventory.has_password_only_login:
+        assert user == pairs(node.ask("ACL", "GETUSER", "app"))
+        return
     assert "off" in items(user["flags"])
     assert "nopass" not in items(user["flags"])
     assert not items(user["passwords"])

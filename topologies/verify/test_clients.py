@@ -107,10 +107,11 @@ def test_an_application_inside_the_network_connects_with_the_output_alone(
             f"set -- $1 {inside_endpoint(inventory.data_nodes[0])[1]}\n"  # as `address_remap` says
         )
         first, at = "$1", "$2"
-    elif inventory.topology == "replication":
+    elif inventory.topology == "replication" or inventory.announced_name:  # redis-cli has no address map to follow redirects with
+        question, answer = (f"EXISTS {key}", "0") if is_cluster else ("ROLE", "master")
         probes = "".join(
-            f'[ "$({ask(user, host, port, "ROLE")} | head -n 1)" = master ] && set -- {host} {port}\n'
-            for host, port in part["nodes"]
+            f'[ "$({ask(user, host, port, question)} | head -n 1)" = {answer} ] && set -- {host} {port}\n'
+            for host, port in part["startup_nodes" if is_cluster else "nodes"]
         )
         where, first, at = probes, "$1", "$2"
     else:
@@ -132,7 +133,9 @@ def test_a_client_inside_the_network_without_a_password_is_refused(inventory: In
 
 def test_the_output_names_every_node_for_the_host(connection: dict[str, Any], inventory: Inventory) -> None:
     wanted = {f"{node.address}:{node.port}": "{}:{}".format(*endpoint(node)) for node in inventory.nodes}
-    if inventory.spec["network"]["publish"]:
+    if inventory.announced_name:
+        assert not connection["host"]["address_remap"]
+    elif inventory.spec["network"]["publish"]:
         assert wanted.items() <= connection["host"]["address_remap"].items()
 
 

@@ -122,7 +122,7 @@ def key_served_by(node: ClusterNode, prefix: str) -> str:
     return next(name for name in names if any(first <= key_slot(name.encode()) <= last for first, last in node.slots))
 
 
-def test_a_wrong_node_sends_the_client_to_the_right_one_by_its_address_in_the_network(
+def test_a_wrong_node_sends_the_client_to_the_right_one_by_the_address_that_it_announces(
     data_node: Subject, inventory: Inventory
 ) -> None:
     own = data_node.ask("CLUSTER", "MYID")
@@ -130,5 +130,5 @@ def test_a_wrong_node_sends_the_client_to_the_right_one_by_its_address_in_the_ne
     assert others, "no other node serves slots"
     owner = others[0]
     refusal = data_node.refusal("GET", key_served_by(owner, "verify"), user="app")
-    assert refusal.rpartition(" ")[2] == f"{owner.address}:{owner.port}"
+    assert refusal.rpartition(" ")[2] == f"{inventory.announced_name or owner.address}:{owner.port}"
     assert inventory.at(owner.address)

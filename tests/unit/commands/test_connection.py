@@ -49,6 +49,7 @@ def test_under_sentinel_the_variables_name_no_data_node(printed):
         "REDIS_USERNAME=app",
         "REDIS_PASSWORD=secret",
         "REDIS_TLS=false",
+        "REDIS_NETWORK=redis-shop",
         f"REDIS_SENTINELS={sentinels}",
         "REDIS_SENTINEL_SERVICE=main",
     ]
