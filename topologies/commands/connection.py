@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Mapping
 from typing import Annotated, Any
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote
 
 import typer
 
@@ -12,6 +12,7 @@ from topologies.errors import UsageError
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
 from topologies.spec.user_names import APPLICATION_USER
+from topologies.stack.connection_variables import url_of, variables, with_login
 from topologies.stack.pulumi import load_access, load_connection
 
 CLIENT_HINTS = {
@@ -59,43 +60,6 @@ def current_connection(stack: str, user: str) -> dict[str, Any]:
     return with_login(connection, user, password) | {"username": user, "password": password}
 
 
-def with_login(section: Mapping[str, Any], user: str, password: str) -> dict[str, Any]:
-    """A section of the output with another login in every URL."""
-    changed = {name: with_login(item, user, password) if isinstance(item, Mapping) else item for name, item in section.items()}
-    if "url" in section:
-        url = urlsplit(section["url"])
-        changed["url"] = url._replace(netloc=f"{_login(user, password)}@{url.netloc.rpartition('@')[2]}").geturl()
-    return changed
-
-
-def url_of(connection: Mapping[str, Any], side: str) -> str:
-    """The URL. Under Sentinel it names the sentinels, because the primary's address changes with every failover."""
-    addresses = connection[side]
-    if "sentinels" not in addresses:
-        return str(addresses["url"])
-    scheme = "rediss+sentinel" if "ca" in connection else "redis+sentinel"
-    login = _login("" if connection.get("password_only_login") else connection["username"], connection["password"])
-    return f"{scheme}://{login}@{_joined(addresses['sentinels'])}/{addresses['service']}"
-
-
-def variables(connection: Mapping[str, Any], side: str) -> dict[str, str]:
-    """The connection as environment variables."""
-    addresses = connection[side]
-    found = {
-        "REDIS_URL": url_of(connection, side),
-        "REDIS_USERNAME": connection["username"],
-        "REDIS_PASSWORD": connection["password"],
-        "REDIS_TLS": "true" if "ca" in connection else "false",
-        "REDIS_NETWORK": connection["network"],
-    }
-    if "sentinels" in addresses:
-        return found | {"REDIS_SENTINELS": _joined(addresses["sentinels"]), "REDIS_SENTINEL_SERVICE": addresses["service"]}
-    url = urlsplit(addresses["url"])
-    found |= {"REDIS_HOST": str(url.hostname), "REDIS_PORT": str(url.port)}
-    nodes = addresses.get("startup_nodes") or addresses.get("nodes")
-    return found | {"REDIS_NODES": _joined(nodes)} if nodes else found
-
-
 def summary(connection: Mapping[str, Any], side: str) -> str:
     """The connection for people, without the password."""
     client = CLIENT_HINTS[connection["topology"]]
@@ -112,12 +76,3 @@ def summary(connection: Mapping[str, Any], side: str) -> str:
         "client": client,
     }
     return "\n".join(f"{name:<10}{text}" for name, text in rows.items())
-
-
-def _login(user: str, password: str) -> str:
-    return f"{quote(user, safe='')}:{quote(password, safe='')}"
-
-
-def _joined(addresses: list[list[Any]]) -> str:
-    """host:port,host:port. Pulumi's state may hold a port as 6379.0."""
-    return ",".join(f"{host}:{int(port)}" for host, port in addresses)
