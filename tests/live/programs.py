@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.live.harness import engine
+from tests.live.harness import ROOT, Stack, engine
 from topologies.stack.ownership import local_backend
 
 IMAGE = "redis-topologies/node:redis-8.0"
@@ -59,11 +59,17 @@ def removed_at_the_end(programs: Sequence[Program], *components: str) -> Iterato
     finally:
         for program in reversed(programs):
             program.attempt("pulumi", "destroy", "--yes", "--skip-preview", "--non-interactive", "--stack", program.stack)
-        client = engine()
-        for component in components:
-            own: dict[str, str | list[str] | bool] = {"label": f"redis-topologies.stack={component}"}
-            for container in client.containers.list(all=True, filters=own):
-                container.remove(force=True)
-            for kind in (client.networks.list(filters=own), client.volumes.list(filters=own)):
-                for one in kind:
-                    one.remove()
+        remove_components(*components)
+
+
+def remove_components(*components: str) -> None:
+    """Remove the containers, networks, volumes and backups of these stacks from the engine."""
+    client = engine()
+    for component in components:
+        own: dict[str, str | list[str] | bool] = {"label": f"redis-topologies.stack={component}"}
+        for container in client.containers.list(all=True, filters=own):
+            container.remove(force=True)
+        for kind in (client.networks.list(filters=own), client.volumes.list(filters=own)):
+            for one in kind:
+                one.remove()
+        Stack(component, ROOT, ROOT).remove_backups()

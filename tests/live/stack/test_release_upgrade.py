@@ -1,30 +1,44 @@
-"""A stack that the previous release created keeps its nodes, network and volumes when this release brings it up, under load."""
+"""What an earlier release created keeps its nodes, network and volumes under this one, and its backups can be restored."""
 
+import json
+import secrets
 import site
 import subprocess
 import sys
+import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.conftest import FIGURE
-from tests.live.harness import ROOT, Stack, engine, throw_away_stack
-from tests.live.ledger import Load, lost
+from tests.live.harness import ROOT, Stack, build_image, engine, throw_away_stack
+from tests.live.ledger import Load, fill, lost, wait_until_durable
+from tests.live.programs import Program, own_backend, removed_at_the_end
+from tests.waiting import wait_until
+from topologies.stack.inventory import Access, parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.may_skip]
 
-PREVIOUS_RELEASE = "44cd29e"
-"""The last commit of 0.1."""
+RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a"}
+ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
+PROGRAM = f"""
+import pulumi
+from topologies import Replication
+
+cache = Replication("cache", replicas=1, **{ARCHIVED})
+pulumi.export("inventory", cache.inventory)
+pulumi.export("credentials", cache.credentials)
+"""
+ARCHIVE_SECONDS = 120
 
 
-@pytest.fixture(scope="module")
-def previous_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A checkout of the previous release. It uses the packages that are installed here, but not this package."""
-    folder = tmp_path_factory.mktemp("previous-release")
-    archive = subprocess.run(["git", "archive", PREVIOUS_RELEASE], cwd=ROOT, capture_output=True, check=False)
+def check_out(commit: str, folder: Path) -> Path:
+    """A checkout of a release. It uses the packages that are installed here, but not this package."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode != 0:
-        pytest.skip(f"this clone does not have commit {PREVIOUS_RELEASE}")
+        pytest.skip(f"this clone does not have commit {commit}")
     subprocess.run(["tar", "--extract"], cwd=folder, input=archive.stdout, check=True)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", ".venv"], cwd=folder, check=True)
     (packages,) = (folder / ".venv").glob("lib/python*/site-packages")
@@ -32,10 +46,24 @@ def previous_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return folder
 
 
-def objects(stack: Stack) -> dict[str, Any]:
+@pytest.fixture(scope="module")
+def previous_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return check_out(RELEASES["0.1"], tmp_path_factory.mktemp("release-0.1"))
+
+
+@pytest.fixture(scope="module")
+def release_0_2(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    build_image("redis-8.0")
+    build_image("client")
+    return check_out(RELEASES["0.2"], tmp_path_factory.mktemp("release-0.2"))
+
+
+def objects(stack: str) -> dict[str, Any]:
     """What must stay: containers of nodes with the time of their start, volumes with their labels, the network."""
-    api, label = engine().api, {"label": f"redis-topologies.stack={stack.name}"}
-    nodes = {c.name: (c.id, c.attrs["State"]["StartedAt"]) for c in stack.containers() if c.status == "running"}
+    api, label = engine().api, {"label": f"redis-topologies.stack={stack}"}
+    running = engine().containers.list(filters={"label": [label["label"], "redis-topologies.node"]})
+    nodes = {container.name: (container.id, container.attrs["State"]["StartedAt"]) for container in running}
+    assert nodes
     volumes = {volume["Name"]: volume["Labels"] for volume in api.volumes(filters=label)["Volumes"]}
     networks = {network["Name"]: network["Id"] for network in api.networks(filters=label)}
     return {**nodes, **volumes, **networks}
@@ -58,14 +86,14 @@ def test_the_previous_release_s_stacks_are_not_replaced(
     with throw_away_stack(f"release-{topology}", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
         old_up(previous_release, stack)
-        access, before = stack.access(), objects(stack)
+        access, before = stack.access(), objects(stack.name)
         with Load(access, "during") as load:
             load.wait_for(200)
             came = stack.up().ok()
             written = len(load.ledger.acknowledged)
             load.wait_for(written + 200)
 
-        after = objects(stack)
+        after = objects(stack.name)
         assert {name: after.get(name) for name in before} == before, came.told()
         assert lost(access, load.ledger) == []
         errors = load.ledger.unknown
@@ -77,3 +105,65 @@ def test_the_previous_release_s_stacks_are_not_replaced(
         stack.up().ok()
         stack.wait_healthy(stack.access(), 60)
         assert lost(stack.access(), load.ledger) == []
+
+
+def command_of(release: Path, shell: Program, *options: str) -> Callable[..., str]:
+    """`redis-topologies` of a checkout."""
+    return lambda *words: shell.run(f"{release}/.venv/bin/python", "-P", "-m", "topologies.commands", *words, *options)
+
+
+def assert_upgrade_keeps_everything(
+    access: Access, old: Callable[..., str], new: Callable[..., str], switch: Callable[[], None]
+) -> None:
+    """Back up and archive with the `old` command; `switch` releases; then update and restore with the `new` one."""
+    in_backup = fill(access, "in-backup", 200)
+    wait_until_durable(access)
+    backup = json.loads(old("backup", "create", "--json"))["id"]
+    in_archive = fill(access, "in-archive", 200)
+    second = int(time.time()) + 1
+
+    def not_archived() -> str:
+        ranges = json.loads(old("archive", "ranges", "--json"))["all"]
+        return "" if any(first <= second <= last for first, last in ranges) else str(ranges)
+
+    wait_until(f"second {second} in the archive", not_archived, ARCHIVE_SECONDS)
+    latest, before = fill(access, "latest", 200), objects(access.inventory.stack)
+
+    switch()
+    new("up")
+    after = objects(access.inventory.stack)
+    assert {name: after.get(name) for name in before} == before
+    assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 0, 0]
+    new("restore", "--at", str(second), "--replace")
+    assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 0, 200]
+    new("restore", "--from", backup, "--replace")
+    assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 200, 200]
+
+
+def test_a_checkout_s_stack_backup_and_archive_of_0_2(release_0_2: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
+    spec = {"topology": "cluster", "shards": 3, "replicas": 1, **ARCHIVED}
+    with throw_away_stack("release-checkout", spec, tmp_path, pytestconfig) as stack:
+        old_up(release_0_2, stack)
+        old, new = (command_of(root, Program(root, stack.name, stack.env), "--stack", stack.name) for root in (release_0_2, ROOT))
+        assert_upgrade_keeps_everything(stack.access(), old, new, switch=lambda: None)
+
+
+def test_a_component_s_stack_backup_and_archive_of_0_2(release_0_2: Path, tmp_path: Path) -> None:
+    venv, env = tmp_path / "shop" / ".venv", own_backend(tmp_path)
+    program = Program(venv.parent, f"t{secrets.token_hex(2)}", env | {"PATH": f"{venv}/bin:{env['PATH']}"})
+    stack = f"shop-{program.stack}-cache"
+    program.folder.mkdir()
+    (program.folder / "Pulumi.yaml").write_text("name: shop\nruntime: {name: python, options: {virtualenv: .venv}}\n")
+    (program.folder / "__main__.py").write_text(PROGRAM)
+    venv.symlink_to(release_0_2 / ".venv")
+
+    def switch() -> None:
+        venv.unlink()
+        venv.symlink_to(sys.prefix)
+
+    program.init()
+    with removed_at_the_end([program], stack):
+        program.up()
+        access = parse_access(json.loads(program.run("pulumi", "stack", "output", "--json", "--show-secrets")), stack)
+        old, new = (command_of(root, program, "--project", str(program.folder)) for root in (release_0_2, ROOT))
+        assert_upgrade_keeps_everything(access, old, new, switch)
