@@ -1,0 +1,138 @@
+"""The endpoint's files on the configuration volume. Pure. They hold no secret."""
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from topologies.endpoint.bounds import silence_seconds
+from topologies.endpoint.layout import planned_endpoints
+from topologies.plan.addresses import addressing_of
+from topologies.plan.nodes import Plan, node_name
+from topologies.spec.ports_and_subnets import DATA_PORT, MAX_MEMBERS, SENTINEL_PORT
+from topologies.stack.endpoint_entry import Listener
+
+FOLDER = "/config/endpoint"
+CA_FILE = "/config/data/ca.crt"
+PASSWORD_FILE = "/config/data/monitor.password"  # noqa: S105 - a path
+SOCKETS = "unix@/tmp"
+MAX_SENTINELS = 7
+
+HEAD = f"""\
+global
+    log stdout format raw local0
+    # With one thread, no connection is routed while the primary changes.
+    nbthread 1
+    hard-stop-after 1s
+    stats socket {SOCKETS}/runtime-api mode 600 level admin
+    lua-load {FOLDER}/proxy.lua {FOLDER}
+
+defaults
+    mode tcp
+    timeout connect 2s
+    # The longest that HAProxy allows: subscribers and blocking commands are silent. Keepalives find peers that are gone.
+    timeout client 24d
+    timeout server 24d
+    timeout client-fin 30s
+    timeout server-fin 30s
+    option tcpka
+    clitcpka-idle 60s
+    srvtcpka-idle 60s
+    option abortonclose
+"""
+
+
+@dataclass(frozen=True)
+class _Server:
+    """An address that a node or a sentinel has, or gets when the stack grows."""
+
+    name: str
+    address: str
+    port: int
+
+    @property
+    def is_sentinel(self) -> bool:
+        return self.port == SENTINEL_PORT
+
+
+def endpoint_files(plan: Plan) -> dict[str, str]:
+    """By path on the volume; none without an endpoint."""
+    if plan.spec.endpoint is None:
+        return {}
+    settings = f"return {lua_literal(_settings(plan, plan.spec.endpoint.wait_seconds))}\n"
+    return {f"endpoint/{name}": text for name, text in {**boot_files(plan), "settings.lua": settings}.items()}
+
+
+def boot_files(plan: Plan) -> dict[str, str]:
+    """The files that HAProxy reads only when it starts. Scaling, rotation and changes of topology leave them as they are."""
+    scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(Path(__file__).parent.glob("*.lua"))}
+    servers = list(_servers(plan))
+    sections = [_listener(listener, servers) for listener in planned_endpoints(plan)[0].listeners]
+    sections += [_encrypted_watch(server) for server in servers if plan.spec.tls.is_on]
+    return {**scripts, "haproxy.cfg": "\n".join([HEAD, *sections])}
+
+
+def _servers(plan: Plan) -> Iterator[_Server]:
+    addressing = addressing_of(plan.spec, plan.index)
+    for member in range(1, MAX_MEMBERS + 1):
+        yield _Server(node_name(plan.spec, 1, member), addressing.address(addressing.data_octet(1, member)), DATA_PORT)
+    for number in range(1, MAX_SENTINELS + 1):
+        yield _Server(f"sentinel-{number}", addressing.address(addressing.sentinel_octet(number)), SENTINEL_PORT)
+
+
+def _listener(listener: Listener, servers: list[_Server]) -> str:
+    """Weight 0 keeps HAProxy from ever choosing a server itself."""
+    nodes = [server for server in servers if not server.is_sentinel]
+    return (
+        f"listen {listener.purpose}{'-tls' if listener.tls else ''}\n"
+        f"    bind :{listener.port}\n"
+        "    tcp-request inspect-delay 24d\n"
+        f"    tcp-request content lua.{listener.purpose}\n"
+        "    tcp-request content reject unless { var(txn.node) -m found }\n"
+        "    use-server %[var(txn.node)] if TRUE\n"
+    ) + "".join(f"    server {node.name} {node.address}:{node.port + listener.tls} weight 0\n" for node in nodes)
+
+
+def _encrypted_watch(server: _Server) -> str:
+    """Sockets in Lua cannot verify a certificate, so they connect through HAProxy."""
+    return (
+        f"listen watch-{server.name}\n"
+        f"    bind {SOCKETS}/{server.name} mode 600\n"
+        "    retries 0\n"
+        f"    server {server.name} {server.address}:{server.port + 1} ssl verify required ca-file {CA_FILE}"
+        f" verifyhost {server.name}\n"
+    )
+
+
+def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:
+    spec, declared = plan.spec, {node.name for node in plan.nodes}
+
+    def described(server: _Server) -> dict[str, object]:
+        """While TLS is switched on or off, a server may have only one of its two ports."""
+        encrypted = [f"{SOCKETS}/{server.name}"] if spec.tls.is_on else []
+        plain = [f"{server.address}:{server.port}"] if spec.tls.accepts_plaintext else []
+        return {
+            "name": server.name,
+            "is_sentinel": server.is_sentinel,
+            "is_declared": server.name in declared,
+            "watched_at": encrypted + plain,
+        }
+
+    return {
+        "service": spec.sentinel.service,
+        "wait_seconds": wait_seconds,
+        "silence_seconds": silence_seconds(spec),
+        "min_replicas": spec.replication.min_replicas_to_write,
+        "max_lag_seconds": spec.replication.max_lag_seconds,
+        "password_file": PASSWORD_FILE,
+        "runtime_api": f"{SOCKETS}/runtime-api",
+        **({"ca_file": CA_FILE} if spec.tls.is_on else {}),
+        "servers": {server.address: described(server) for server in _servers(plan)},
+    }
+
+
+def lua_literal(value: object) -> str:
+    """A Lua literal. Numbers, booleans and ASCII strings are written as in JSON."""
+    if isinstance(value, Mapping):
+        return "{" + ", ".join(f"[{lua_literal(key)}] = {lua_literal(item)}" for key, item in value.items()) + "}"
+    return "{" + ", ".join(map(lua_literal, value)) + "}" if isinstance(value, list) else json.dumps(value)

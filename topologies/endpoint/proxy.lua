@@ -1,0 +1,205 @@
+-- Runs in HAProxy: watches nodes and sentinels, routes each new connection, and closes those to a deposed primary.
+--
+-- HAProxy never reloads. Its configuration has a server for every address that a node can have, and `settings.lua`, the
+-- password and the trusted certificates are read again every second.
+
+local folder = ...
+local routing = dofile(folder .. "/routing.lua")
+local Watch = dofile(folder .. "/watch.lua")
+
+local TICK_MS = 20
+local POLL_SECONDS = 0.25 -- while there is a primary; else every tick
+local RELOAD_SECONDS = 1
+local ATTACH_SECONDS = 3 -- a new primary gets connections when it accepts writes, or after this time
+local READER_GRACE_SECONDS = 1 -- a replica that only changes its primary keeps its connections
+local INFO = { "INFO", "replication", "persistence" }
+
+local settings, password, trusted
+local nodes, sentinels = {}, {} -- watches by address
+local route = { readers = {} } -- also the `primary` that keeps its connections, and the `writer` that gets new ones
+local waiting, turn = 0, 0
+
+local function read_file(path)
+    local file = io.open(path)
+    if not file then return nil end
+    local text = file:read("a")
+    file:close()
+    return text ~= "" and text or nil
+end
+
+local function runtime_api(command)
+    local socket = core.tcp()
+    local reply = socket:connect(settings.runtime_api) and socket:send(command .. "\n") and socket:receive("*a")
+    socket:close()
+    return reply or ""
+end
+
+-- An update replaces the files one by one. What is missing or incomplete at that moment stays as it was.
+local function reload_settings()
+    local chunk = load(read_file(folder .. "/settings.lua") or "", "settings.lua", "t", {})
+    settings = chunk and chunk() or settings
+    password = read_file(settings.password_file) or password
+end
+
+local function reload_trust()
+    local text = settings.ca_file and read_file(settings.ca_file)
+    if not text or text == trusted then return end
+    runtime_api("set ssl ca-file " .. settings.ca_file .. " <<\n" .. text:gsub("%s*\n%s*", "\n"):gsub("\n?$", "\n", 1))
+    if runtime_api("commit ssl ca-file " .. settings.ca_file):find("Success") then trusted = text end
+end
+
+local function is_declared(watch)
+    return settings.servers[watch.address].is_declared
+end
+
+local function observe(now)
+    local view = { nodes = nodes, votes = {}, sentinels = 0 }
+    for _, node in pairs(nodes) do
+        node.is_declared = is_declared(node)
+        node.is_known = node.info ~= nil and node:silent_seconds(now) < settings.silence_seconds
+        node.is_answering = node.socket ~= nil and node.socket == node.answered_on and node.info.loading == "0"
+    end
+    for _, sentinel in pairs(sentinels) do
+        sentinel.is_voter = sentinel.is_voter and is_declared(sentinel)
+        if sentinel.is_voter then
+            view.sentinels = view.sentinels + 1
+            if sentinel:silent_seconds(now) < settings.silence_seconds then view.votes[#view.votes + 1] = sentinel.vote end
+        end
+    end
+    return view
+end
+
+local function is_named(address)
+    for _, sentinel in pairs(sentinels) do
+        if sentinel.is_voter and sentinel.vote == address then return true end
+    end
+    for _, node in pairs(nodes) do
+        if is_declared(node) and node.info and node.info.master_host == address then return true end
+    end
+    return false
+end
+
+local function choose_writer(primary, now)
+    if not (primary and primary.is_answering) then
+        route.candidate = nil
+        return nil
+    end
+    if route.candidate ~= primary then route.candidate, route.candidate_since = primary, now end
+    local is_ready = route.writer == primary or routing.accepts_writes(primary.info, settings.min_replicas)
+    return (is_ready or now - route.candidate_since > ATTACH_SECONDS) and primary or nil
+end
+
+local function disconnect(node, backend)
+    for _, server in ipairs(node.servers[backend]) do
+        if server:get_cur_sess() > 0 then server:shut_sess() end
+    end
+end
+
+local function update()
+    local now = Watch.now()
+    local decision = routing.decide(observe(now), settings.max_lag_seconds)
+    local primary, readers = nodes[decision.primary], {}
+    for position, address in ipairs(decision.replicas) do
+        readers[position], nodes[address].last_readable = nodes[address], now
+    end
+    if primary then primary.last_readable = now end
+    route.primary, route.writer, route.readers = primary, choose_writer(primary, now), readers
+    for _, node in pairs(nodes) do
+        if node ~= primary then disconnect(node, "write") end
+        if now - node.last_readable > READER_GRACE_SECONDS then disconnect(node, "read") end
+    end
+    local state = route.writer and "writes go to " .. primary.name or "writes wait: " .. (decision.reason or primary.name .. " is not ready")
+    if state ~= route.state then core.Info(state) end
+    route.state = state
+end
+
+-- A switchover demotes the former primary only when no endpoint names it any more (handover.py).
+local function poll(interval)
+    local now = Watch.now()
+    for _, node in pairs(nodes) do
+        node:tell("endpoint:" .. (route.primary and route.primary.name or "-"))
+        if now - node.sent >= interval then node:ask(INFO) end
+    end
+    for _, sentinel in pairs(sentinels) do
+        if now - sentinel.sent >= interval then sentinel:ask({ "SENTINEL", "get-master-addr-by-name", settings.service }) end
+    end
+end
+
+local function on_info(node, text)
+    local before, info = node.info, routing.parse_info(text)
+    node.info, node.asked, node.answered_on = info, node.sent, node.socket
+    local is_news = not before or before.role ~= info.role or before.master_host ~= info.master_host
+    if is_news then node.changed = Watch.now() end
+    update()
+    poll(is_news and 0 or POLL_SECONDS)
+end
+
+local function on_vote(sentinel, text)
+    local vote = text ~= "" and text or nil
+    local is_news = vote ~= sentinel.vote
+    -- A sentinel that is added counts from its first vote, or the majority would be lost until then.
+    sentinel.vote, sentinel.is_voter = vote, sentinel.is_voter or vote ~= nil
+    if not is_news then return end
+    update()
+    poll(0)
+end
+
+local function start_watch(address, server)
+    local function login()
+        local current = settings.servers[address]
+        if current.is_declared or is_named(address) then return current.watched_at, password end
+    end
+    local watch = Watch.start(server.name, login, server.is_sentinel and on_vote or on_info)
+    watch.address, watch.is_voter, watch.last_readable = address, server.is_declared, 0
+    if server.is_sentinel then
+        sentinels[address] = watch
+        return
+    end
+    nodes[address], watch.servers = watch, { write = {}, read = {} }
+    for name, backend in pairs(core.backends) do
+        table.insert(watch.servers[name:match("^%a+")] or {}, backend.servers[server.name])
+    end
+end
+
+local function next_reader()
+    turn = turn + 1
+    return #route.readers > 0 and route.readers[turn % #route.readers + 1] or route.writer
+end
+
+-- Without `txn.node` the connection is closed.
+local function register_route(name, choose)
+    core.register_action(name, { "tcp-req" }, function(txn)
+        local node, deadline = choose(), Watch.now() + settings.wait_seconds
+        while not node and Watch.now() < deadline do
+            waiting = waiting + 1
+            core.msleep(5 + waiting // 20) -- thousands of waiting connections must leave time to find the primary
+            node = choose()
+        end
+        if node then txn:set_var("txn.node", node.name) end
+    end)
+end
+
+register_route("write", function() return route.writer end)
+register_route("read", next_reader)
+
+core.register_init(function()
+    reload_settings()
+    for address, server in pairs(settings.servers) do start_watch(address, server) end
+end)
+
+core.register_task(function()
+    while true do
+        update()
+        poll(route.writer and POLL_SECONDS or 0)
+        waiting = 0
+        core.msleep(TICK_MS)
+    end
+end)
+
+core.register_task(function()
+    while true do
+        reload_trust()
+        core.sleep(RELOAD_SECONDS)
+        reload_settings()
+    end
+end)

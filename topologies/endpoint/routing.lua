@@ -1,0 +1,132 @@
+-- Decides where connections go. Pure: `proxy.lua` observes the servers and carries out the decision.
+--
+-- A view has `nodes`, by address, and the `votes` of the `sentinels` (a count): the addresses that they name as primary.
+-- A node has
+--   is_declared   the spec has it; temporary and leaving nodes are watched while somebody names them
+--   info          its last answer to INFO, also when it has fallen silent since
+--   is_known      that answer is recent enough to count as a vote
+--   is_answering  it can take connections
+--   asked         when the question for `info` was sent
+--   changed       when its role last changed
+
+local routing = {}
+
+local NO_PRIMARY_YET = "127.0.0.1" -- what an empty node follows until it gets a role
+
+local function is_primary(node)
+    return node ~= nil and node.info ~= nil and node.info.role == "master"
+end
+
+local function was_promoted_from(node, former)
+    return is_primary(node) and is_primary(former) and node.info.master_replid2 == former.info.master_replid
+end
+
+-- In a switchover the former primary follows the new one up to a second before the sentinels know.
+local function successor_or_self(view, address)
+    local node = view.nodes[address]
+    local followed = node and node.is_answering and view.nodes[node.info.master_host]
+    return followed and followed.is_answering and is_primary(followed) and node.info.master_host or address
+end
+
+-- The addresses with the most votes, and how many that is.
+local function leaders(view, votes)
+    local counts, most, found = {}, 0, {}
+    for _, vote in ipairs(votes) do
+        local address = successor_or_self(view, vote)
+        counts[address] = (counts[address] or 0) + 1
+        most = math.max(most, counts[address])
+    end
+    for address, count in pairs(counts) do
+        if count == most then found[#found + 1] = address end
+    end
+    return found, most
+end
+
+-- A primary votes for itself, a replica for its primary. The second result is whether every declared node was heard.
+local function votes_of_nodes(view)
+    local votes, is_complete = {}, true
+    for address, node in pairs(view.nodes) do
+        if not node.is_known then
+            is_complete = is_complete and not node.is_declared
+        elseif node.info.master_host ~= NO_PRIMARY_YET then
+            votes[#votes + 1] = node.info.master_host or address
+        end
+    end
+    return votes, is_complete
+end
+
+local function elected_by_sentinels(view)
+    local found, most = leaders(view, view.votes)
+    if most * 2 > view.sentinels then return found[1] end
+    -- Losing the sentinels need not stop applications: if all nodes agree, nobody was promoted.
+    local votes, is_complete = votes_of_nodes(view)
+    found, most = leaders(view, votes)
+    if is_complete and most == #votes then return found[1] end
+    return nil, "neither a majority of the sentinels nor all nodes name the same primary"
+end
+
+local function elected_by_nodes(view)
+    local found = leaders(view, (votes_of_nodes(view)))
+    if #found == 1 then return found[1] end
+    if #found == 2 then
+        local first, second = view.nodes[found[1]], view.nodes[found[2]]
+        if was_promoted_from(first, second) then return found[1] end
+        if was_promoted_from(second, first) then return found[2] end
+    end
+    return nil, #found == 0 and "no node names a primary" or "the nodes name different primaries"
+end
+
+-- A switchover pauses the primary, then promotes a replica that has all its writes. A replica that was promoted by mistake
+-- falls behind with the next write, so the primary's offset must have been read after the promotion.
+local function is_handing_over(view, primary)
+    for _, node in pairs(view.nodes) do
+        if node.is_answering and was_promoted_from(node, primary) and primary.asked >= node.changed then
+            if tonumber(node.info.second_repl_offset) > tonumber(primary.info.master_repl_offset) then return true end
+        end
+    end
+    return false
+end
+
+-- Replicas that acknowledged to the primary in time. If that has fallen silent, those that did until then.
+local function replicas_in_sync(view, address, max_lag)
+    local primary, found = view.nodes[address], {}
+    for replica, lag in pairs(primary.info.lags) do
+        local node = view.nodes[replica]
+        if node and node.is_answering and node.info.master_host == address and lag <= max_lag then
+            found[#found + 1] = replica
+        end
+    end
+    table.sort(found)
+    return found
+end
+
+-- Returns the address of the `primary`, or the `reason` why there is none, and the addresses of the `replicas` to read from.
+-- A primary that is silent stays the primary until it is voted out: one slow command must not disconnect every client.
+function routing.decide(view, max_lag)
+    local address, reason = (view.sentinels > 0 and elected_by_sentinels or elected_by_nodes)(view)
+    if not address then return { reason = reason, replicas = {} } end
+    local node = view.nodes[address]
+    if not is_primary(node) then return { reason = address .. " is named as primary, but has not confirmed it", replicas = {} } end
+    local replicas = replicas_in_sync(view, address, max_lag)
+    if is_handing_over(view, node) then return { reason = address .. " is handing over", replicas = replicas } end
+    return { primary = address, replicas = replicas }
+end
+
+-- Whether a primary has the replicas without which it refuses writes. The field is missing when it needs none. One that has just
+-- restarted demands more than declared, until the others have confirmed it (node/confirm.sh).
+function routing.accepts_writes(info, min_replicas)
+    local connected = tonumber(info.min_slaves_good_slaves)
+    return connected == nil or (min_replicas > 0 and connected >= min_replicas)
+end
+
+-- The fields of a reply to INFO. `lags` has the seconds since each online replica acknowledged, by address.
+function routing.parse_info(text)
+    local info = { lags = {} }
+    for name, value in text:gmatch("([%w_]+):([^\r\n]*)") do
+        local address, lag = value:match("^ip=([^,]+),.*state=online,.*lag=(%d+)")
+        if address then info.lags[address] = tonumber(lag) else info[name] = value end
+    end
+    return info
+end
+
+return routing
