@@ -11,7 +11,7 @@ export STACK NODE SPEC ENGINE DRILL WORKLOAD REPORT DATA HOURS SEED PART ARGS
 ENV := source ./env.sh
 SETUP := bash toolchain/setup.sh
 # Tests whose programs cannot be installed are reported as not run.
-EXAMPLES := for step in node api browser; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
+EXAMPLES := for step in node api browser compose; do bash toolchain/steps/$$step.sh || echo "$$step      the tests that need it are not run"; done
 
 # Two stacks at a time; the tests of a class or file stay in order, because they share a stack.
 LIVE := pytest -q -n 2 --dist loadscope --no-loadscope-reorder --durations 10

@@ -15,20 +15,23 @@ send() {
     REDISCLI_AUTH=$password VALKEYCLI_AUTH=$password timeout 2 "$client" --no-auth-warning --user "$user" -h "$host" -p "$port" "$@" 2>/dev/null
 }
 
-# ask USER HOST PORT COMMAND…: one command, answer on standard output, empty when nobody answers. PORT is the one for plaintext; TLS has the next.
+# ask USER HOST PORT COMMAND…: one command, answer on standard output, empty when nobody answers. PORT is the one for plaintext.
+# With a PORT_BASE (network.announce) each node has ports of its own, which follow from its address.
 # While TLS is being switched off, some nodes have it no more; then plaintext is allowed.
 TIMED_OUT=124
 ask() {
     user=$1 to=$2 at=$3
     shift 3
+    [ -z "${PORT_BASE:-}" ] || [ "$to" = 127.0.0.1 ] || at=$((PORT_BASE + ${to##*.}))
     read -r password < "$shared/$user.password"
     if [ -n "${TLS:-}" ]; then
-        send "$to" $((at + 1)) --tls --cacert "$shared/ca.crt" "$@"
+        send "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
         case $?,$TLS_MODE in 0,* | "$TIMED_OUT",* | *,required) return 0 ;; esac
     fi
     send "$to" "$at" "$@"
     return 0
 }
+# shellcheck disable=SC2153 # PORT comes from node.env
 me() { ask admin 127.0.0.1 "$PORT" "$@"; }
 
 # field NAME: the value of "NAME:value" in an INFO text on standard input.
@@ -41,7 +44,7 @@ field() {
 # replace FILE TEXT: writes the file completely or not at all, also when the disk is full or the power fails. With half a file the server would
 # have neither its role nor its users.
 replace() {
-    printf '%s\n' "$2" > "$1.new" && [ -s "$1.new" ] || die "cannot write $1: is the disk full?"
+    { printf '%s\n' "$2" > "$1.new" && [ -s "$1.new" ]; } || die "cannot write $1: is the disk full?"
     sync "$1.new" 2>/dev/null || : # an image of one's own may have a `sync` that takes no file
     mv "$1.new" "$1" || die "cannot write $1: is the disk full?"
 }

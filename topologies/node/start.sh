@@ -21,6 +21,7 @@ else
     . "$scripts/role.sh"
     . "$scripts/confirm.sh"
     . "$scripts/handover.sh"
+    . "$scripts/password_login.sh"
     set_aside_unused_files
     cut_zero_tail
     settle_role
@@ -42,7 +43,9 @@ trap on_stop TERM INT
 
 "$@" &
 server=$!
-[ -z "${held:-}" ] || confirm_primary &
+if [ "$KIND" != sentinel ]; then # logins first: a primary that accepts writes lets every application in
+    { allow_password_login; [ -z "${held:-}" ] || confirm_primary; } &
+fi
 [ -z "${empty:-}" ] || allow_promotion_when_synced &
 # `wait` returns early when the trap ran, so wait again until the server itself is gone.
 while :; do

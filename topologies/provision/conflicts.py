@@ -9,7 +9,7 @@ from ipaddress import IPv4Network
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
 from topologies.monitoring.image import IMAGE as MONITORING_IMAGE
 from topologies.plan.config_files import TLS_ARGUMENT
-from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, TEMPORARY_REPLICA, TLS_LABEL, Plan
+from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.backup_agent_files import container_name, file_server_name
 from topologies.provision.existing_nodes import own_containers
@@ -42,6 +42,7 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
         *_on_each_host((_image,), plan, states),
         *_swarm(plan, states),
         *_changes(plan, state),
+        *_inside_ports(plan, state),
         *_encryption(plan, state),
         *_kept_data(plan, state),
         *_running_data(plan, state),
@@ -189,6 +190,17 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
                 f"stack {plan.stack} runs as {topology} and cannot become {plan.spec.topology} in place, because only a cluster "
                 "spreads its keys over slots; create a second stack and copy the data, or destroy this one first"
             )
+
+
+def _inside_ports(plan: Plan, state: EngineState) -> Iterator[str]:
+    """Nodes find each other by one rule for ports, so those that exist cannot get other ports one by one."""
+    planned = {node.container: node.labels.get(PORT_LABEL) for node in plan.nodes}
+    if any(found.labels.get(PORT_LABEL) != planned[found.name] for found in own_containers(plan, state) if found.name in planned):
+        yield (
+            f"network.announce, and with it network.port_base, decide on which ports the nodes of stack {plan.stack} listen, and "
+            f"these cannot change while it is up; set it back, or run `redis-topologies down --stack {plan.stack}` first, which "
+            "keeps the data"
+        )
 
 
 def _encryption(plan: Plan, state: EngineState) -> Iterator[str]:

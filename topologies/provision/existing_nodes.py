@@ -8,7 +8,7 @@ from typing import Any
 from topologies.hosts.engine_state import EngineState, FoundContainer, stack_of
 from topologies.plan import outputs
 from topologies.plan.addresses import Addressing
-from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA, Plan, PlannedNode
+from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, Plan, PlannedNode, tls_port_offset
 from topologies.spec.ports_and_subnets import BUS_PORT, DATA_PORT, SENTINEL_PORT, TLS_PORT_DISTANCE
 from topologies.stack.inventory import NodeEntry
 
@@ -98,8 +98,9 @@ def _entry(plan: Plan, container: FoundContainer) -> NodeEntry:
     member = int(name.rpartition("-")[2])
     octet = Addressing.data_octet(shard, member) if shard else Addressing.sentinel_octet(member)
     address = str(IPv4Network(plan.subnet).network_address + octet)
-    plain, first = DATA_PORT if shard else SENTINEL_PORT, min(container.published, default=0)
-    tls = plain + 1 if plan.spec.tls.is_on else 0
+    plain = int(container.labels.get(PORT_LABEL, DATA_PORT if shard else SENTINEL_PORT))
+    first = min(container.published, default=0)
+    tls = plain + tls_port_offset(plan.spec) if plan.spec.tls.is_on else 0
     port = tls if plan.spec.encrypts_links else plain
     published = {plain: first, **({tls: first + TLS_PORT_DISTANCE} if tls else {})} if first else {}
     return NodeEntry(
