@@ -36,10 +36,12 @@ online_replicas() {
 }
 
 # Every node that can replace this one as primary, or that follows it.
+# shellcheck disable=SC2046,SC2086 # one line for each address
 shard_nodes() { printf '%s\n' $SHARD_PEERS $(online_replicas | cut -d ' ' -f 1) | sort -u; }
 
 role_of() { ask admin "$1" "$PORT" ROLE | head -n 1; }
 
+# shellcheck disable=SC2153 # node.env sets ADDRESS
 follows_me() {
     case $(ask admin "$1" "$PORT" ROLE | tr '\n' ' ') in
         "slave $ADDRESS "*) return 0 ;;
@@ -149,6 +151,7 @@ await_good_moment() {
 hand_over_sentinel() {
     accepted='' peers=$(shard_nodes)
     # The last one first: the sentinel that leads a failover is the last to name the new primary, and clients ask the first.
+    # shellcheck disable=SC2086 # one line for each address
     for sentinel in $(printf '%s\n' $SENTINELS | sort -r); do
         expired && break
         ask admin "$sentinel" "$SENTINEL_PORT" PING | grep -q PONG || continue
@@ -182,6 +185,18 @@ linger() {
     await sentinels_know && sleep 0.2
 }
 
+endpoint_routes_here() { me CLIENT LIST | grep -q " name=endpoint:$NODE "; }
+
+# An endpoint closes its clients' connections to this node before they would be told READONLY (topologies/endpoint/handover.py).
+release_endpoints() {
+    endpoint_routes_here || return 0
+    ask admin "$successor" "$PORT" CLIENT KILL USER monitor >/dev/null
+    for _ in 1 2 3 4 5 6 7 8 9 10; do
+        endpoint_routes_here || return 0
+        sleep 0.02
+    done
+}
+
 # Without sentinels this script promotes the successor, lets the others follow it, and saves the new roles for the next start.
 hand_over_replication() {
     peers=$(shard_nodes)
@@ -189,6 +204,7 @@ hand_over_replication() {
     await replicas_caught_up || { me CLIENT UNPAUSE >/dev/null && return 1; }
     ask admin "$successor" "$PORT" REPLICAOF NO ONE >/dev/null
     await is_primary "$successor" || { say "$successor was not promoted" && me CLIENT UNPAUSE >/dev/null && return 1; }
+    release_endpoints
     ask admin "$successor" "$PORT" CONFIG REWRITE >/dev/null
     for peer in $peers; do
         [ "$peer" = "$successor" ] && continue

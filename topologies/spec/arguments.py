@@ -128,6 +128,13 @@ class EmailArgs(TypedDict, total=False):
     """its password"""
 
 
+class EndpointSettingsArgs(TypedDict, total=False):
+    """HAProxy in front of the nodes, for clients that know one URL and nothing of failovers."""
+
+    wait_seconds: float | str
+    """how long a new connection waits while there is no primary"""
+
+
 class EngineArgs(TypedDict, total=False):
     """The server software: an engine and its major.minor version, or any image with the server, its client and `sh`."""
 
@@ -324,6 +331,8 @@ class StandaloneTopologyArgs(CommonArgs, total=False):
 class ReplicationTopologyArgs(CommonArgs, total=False):
     """Arguments of Replication."""
 
+    endpoint: EndpointSettingsArgs | None
+    """one address that always leads to the primary; {} turns it on"""
     replicas: int | None
     """replicas of each primary; default 2 (cluster: 1, standalone: 0)"""
     replication: ReplicationArgs
@@ -333,6 +342,8 @@ class SentinelTopologyArgs(CommonArgs, total=False):
     """Arguments of Sentinel."""
 
     sentinel: SentinelArgs
+    endpoint: EndpointSettingsArgs | None
+    """one address that always leads to the primary; {} turns it on"""
     replicas: int | None
     """replicas of each primary; default 2 (cluster: 1, standalone: 0)"""
     replication: ReplicationArgs

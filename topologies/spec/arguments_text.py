@@ -9,6 +9,7 @@ ONLY_IN: Mapping[str, tuple[str, ...]] = {
     "shards": ("cluster",),
     "cluster": ("cluster",),
     "sentinel": ("sentinel",),
+    "endpoint": ("replication", "sentinel"),
     "replicas": ("replication", "sentinel", "cluster"),
     "replication": ("replication", "sentinel", "cluster"),
 }

@@ -149,7 +149,7 @@ def _host_name(value: Any) -> Any:
     return None if as_flag(value) is False else value.strip().lower().removesuffix(".")
 
 
-def _monitoring(value: Any) -> Any:
+def _optional_section(value: Any) -> Any:
     flag = as_flag(value)
     if flag is None:
         return value
@@ -160,7 +160,8 @@ _BY_FIELD: Mapping[str, Callable[[Any], Any]] = {
     "backup.rehearsal": _schedule,
     "backup.schedule": _schedule,
     "backup.time_zone": _time_zone,
-    "monitoring": _monitoring,
+    "endpoint": _optional_section,
+    "monitoring": _optional_section,
     "network.announce": _host_name,
     "persistence.rdb.save": _save_points,
 }

@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError, field_va
 
 from topologies.errors import InvalidInput, Unreachable, UsageError
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.endpoint_entry import EndpointEntry
 
 if TYPE_CHECKING:
     from topologies.spec.fields.stack import Spec
@@ -129,6 +130,7 @@ class Inventory(_Frozen):
     ca: str = ""
     network: NetworkEntry
     nodes: tuple[NodeEntry, ...]
+    endpoints: tuple[EndpointEntry, ...] = ()
     replicas: int
     sentinel: SentinelSettings | None = None
     cluster: ClusterSettings | None = None
@@ -158,8 +160,8 @@ class Inventory(_Frozen):
 
     @property
     def published_primary(self) -> str | None:
-        """The node that the URL of a plain replication leads to; None for other topologies."""
-        return (self.primary or self.data_nodes[0].name) if self.topology == "replication" else None
+        """The node that the URL of a plain replication leads to; None for other topologies, and with an endpoint."""
+        return (self.primary or self.data_nodes[0].name) if self.topology == "replication" and not self.endpoints else None
 
     @property
     def data_nodes(self) -> tuple[NodeEntry, ...]:

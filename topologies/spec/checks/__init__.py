@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 
 from topologies.spec.checks.announce import announced_name
 from topologies.spec.checks.backup import certificate_authority, point_in_time, rehearsal, time_zone
+from topologies.spec.checks.endpoint import endpoint
 from topologies.spec.checks.engine import engine_and_image, traps_in_parameters
 from topologies.spec.checks.failover import cluster, lag_limits, restart_policy, stopping
 from topologies.spec.checks.hosts import hosts
@@ -40,6 +41,7 @@ CHECKS: tuple[Callable[[Spec], Iterator[SpecFinding]], ...] = (
     memory,
     eviction,
     network,
+    endpoint,
     announced_name,
     encryption,
     rotation,

@@ -10,6 +10,7 @@ from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationIn
 
 from topologies.byte_sizes import MIB, Bytes
 from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLocation
+from topologies.spec.fields.endpoint import EndpointSettings
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.fields.tls import Tls, TlsSettings
@@ -235,6 +236,7 @@ class Spec(_Model):
     sentinel: SentinelSpec = SentinelSpec()
     cluster: ClusterSpec = ClusterSpec()
     network: NetworkSpec = NetworkSpec()
+    endpoint: EndpointSettings | None = Field(None, description="one address that always leads to the primary; {} turns it on")
     hosts: dict[str, HostSpec] = Field(
         default_factory=dict, description="machines on which the nodes are spread, by name; default: all on one Docker engine"
     )
