@@ -13,7 +13,7 @@ from topologies.drills.load.client_containers import MAIN_OCTET, client_containe
 from topologies.drills.load.launcher import start_process
 from topologies.drills.load.load_plan import Load, client_settings
 from topologies.stack.inventory import Access
-from topologies.temporary_stack import temporary_stack
+from topologies.throwaway.stack import throwaway_stack
 
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "128mb"}, "replication": {"backlog": "16mb"}}
 WARM_UP_SECONDS = 1.0
@@ -24,7 +24,7 @@ def compare(rounds: int) -> list[Comparison]:
     """Seconds of processor time per 10,000 requests, as fast as answers come."""
     recorded: list[float] = []
     bare: list[float] = []
-    with temporary_stack("bench", "drill", SPEC, lambda _line: None) as stack, tempfile.TemporaryDirectory() as folder:
+    with throwaway_stack(SPEC, "bench", "drill") as stack, tempfile.TemporaryDirectory() as folder:
         for number in range(rounds):
             for record in (True, False) if number % 2 else (False, True):
                 cost = _client_seconds(stack.access, Load(rate=0, record=record), 2 * number + record, Path(folder))

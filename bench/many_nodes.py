@@ -21,12 +21,11 @@ import typer
 from rich.table import Table
 
 from bench.comparison import spread
+from bench.pulumi_stack import ONE_STATE_WRITE, PulumiStack, pulumi_stack
 from topologies.commands._command import make_console, run
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import PROJECT_FOLDER
-from topologies.stack import pulumi
 from topologies.stack.stack_config import PROJECT
-from topologies.temporary_stack import TemporaryStack, temporary_stack
 
 SIZES = (6, 24, 48, 96)
 LEAST_SHARDS = 3
@@ -45,16 +44,16 @@ def measure(nodes: int, figures: Figures, report: Callable[[str], None], only: S
     `only` names the steps after the first `up`; without any, all are measured.
     """
     before = processor_seconds()
-    with temporary_stack("bench", f"cluster-of-{nodes}", spec_of(nodes), report) as created:
+    with pulumi_stack(f"cluster-of-{nodes}", spec_of(nodes)) as created:
         figures |= {"first up s": [created.up_seconds], "first up cpu": [processor_seconds() - before]}
-        figures["state MB"] = [len(json.dumps(json.loads(_pulumi(created, "stack", "export")))) / 1e6]
+        figures["state MB"] = [len(json.dumps(json.loads(created.pulumi("stack", "export")))) / 1e6]
         shards = max(LEAST_SHARDS, nodes // 2 - 4)
         # From now on Pulumi writes its state after every step, as it does for users.
-        variables = {name: value for name, value in created.environment.items() if name not in pulumi.ONE_STATE_WRITE}
+        variables = {name: value for name, value in created.environment.items() if name not in ONE_STATE_WRITE}
         stack = replace(created, environment=variables)
         steps: dict[str, Callable[[], object]] = {
-            "unchanged up": lambda: pulumi.up(stack.name, environment=stack.environment),
-            "preview": lambda: _pulumi(stack, "preview"),
+            "unchanged up": stack.up,
+            "preview": lambda: stack.pulumi("preview"),
             "status": lambda: _script(stack, "status"),
             "verify": lambda: _script(stack, "verify"),
             "drill crash-primary": lambda: report(_crash_primary(stack)),
@@ -80,11 +79,7 @@ def processor_seconds() -> float:
     return used.ru_utime + used.ru_stime
 
 
-def _pulumi(stack: TemporaryStack, *arguments: str) -> str:
-    return pulumi.run([*arguments, "--stack", stack.name], stack.name, environment=stack.environment)
-
-
-def _script(stack: TemporaryStack, name: str, *arguments: str, allowed: Sequence[ExitCode] = (ExitCode.OK,)) -> str:
+def _script(stack: PulumiStack, name: str, *arguments: str, allowed: Sequence[ExitCode] = (ExitCode.OK,)) -> str:
     """Run a command as its users do, and return its JSON. Raises ToolkitError when it fails: its time would mean nothing."""
     command = [sys.executable, f"scripts/{name}.py", *arguments, "--stack", stack.name, "--json"]
     done = subprocess.run(command, cwd=PROJECT_FOLDER, env=dict(stack.environment), capture_output=True, text=True, check=False)
@@ -94,15 +89,15 @@ def _script(stack: TemporaryStack, name: str, *arguments: str, allowed: Sequence
     return done.stdout
 
 
-def _crash_primary(stack: TemporaryStack) -> str:
+def _crash_primary(stack: PulumiStack) -> str:
     """What the drill has found, in a sentence."""
     verdicts = (ExitCode.OK, ExitCode.MISSED, ExitCode.UNKNOWN)
     return str(json.loads(_script(stack, "drill", "run", "crash-primary", "--no-up", allowed=verdicts))["summary"])
 
 
-def _scale(stack: TemporaryStack, shards: int) -> None:
-    _pulumi(stack, "config", "set", f"{PROJECT}:shards", str(shards))
-    pulumi.up(stack.name, environment=stack.environment)
+def _scale(stack: PulumiStack, shards: int) -> None:
+    stack.pulumi("config", "set", f"{PROJECT}:shards", str(shards))
+    stack.up()
 
 
 def main(

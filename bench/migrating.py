@@ -20,7 +20,7 @@ from topologies.migration.source_server import Login
 from topologies.migration.target import source_as_target
 from topologies.servers.connect import open_client
 from topologies.stack.inventory import Access, Credentials
-from topologies.temporary_stack import temporary_stack
+from topologies.throwaway.stack import throwaway_stack
 
 SPEC: dict[str, Any] = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "512mb"}}
 IMAGE, PORT, PASSWORD = "redis-topologies/node:redis-8.0", 6379, "bench-source"
@@ -46,7 +46,7 @@ BATCH = 1000
 def compare(rounds: int) -> list[Comparison]:
     """Keys and megabytes per second until the target holds, and is proven to hold, everything; and the source's clients."""
     found: list[Comparison] = []
-    with temporary_stack("bench", "migrate", SPEC, lambda _line: None) as stack:
+    with throwaway_stack(SPEC, "bench", "migrate") as stack:
         for name, (keys, script, size) in DATA.items():
             ours, peer, quiet, busy, fetching = [], [], [], [], []
             with source_with(keys, script, size) as (source, access, container):

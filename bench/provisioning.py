@@ -10,6 +10,7 @@ from pathlib import Path
 
 from bench.comparison import Comparison
 from bench.docker_run_cluster import DockerRunCluster, blank_nodes, plain_commands, removed
+from bench.pulumi_stack import pulumi_stack
 from topologies.converge.converge import converge
 from topologies.errors import CheckFailed
 from topologies.health.observation import observe
@@ -18,10 +19,8 @@ from topologies.health.verdict import verdict
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
 from topologies.spec.fields.stack import Spec
-from topologies.stack import pulumi
 from topologies.stack.inventory import Access
 from topologies.stack.ownership import local_backend
-from topologies.temporary_stack import temporary_stack
 
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
 ADDRESS_INDEX = 63
@@ -35,9 +34,9 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
     for _ in range(rounds):
         docker.append(_with_docker_run())
         minimal.append(_with_minimal_program())
-        with temporary_stack("bench", "provision", SPEC, lambda _: None) as stack:
+        with pulumi_stack("provision", SPEC) as stack:
             ours.append(stack.up_seconds)
-            unchanged.append(_seconds(lambda: pulumi.up(stack.name, environment=stack.environment)))
+            unchanged.append(_seconds(stack.up))
     return [
         Comparison("first pulumi up, next to docker run", "s", tuple(ours), tuple(docker), target=2.0),
         Comparison("first pulumi up, next to a minimal Pulumi program", "s", tuple(ours), tuple(minimal)),

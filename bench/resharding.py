@@ -16,7 +16,7 @@ from topologies.reshard.proposal import propose
 from topologies.reshard.throttle import Limits
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.stack.inventory import Access
-from topologies.temporary_stack import temporary_stack
+from topologies.throwaway.stack import throwaway_stack
 
 SPEC: dict[str, Any] = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "256mb"}}
 KEYS = 200_000
@@ -36,7 +36,7 @@ def compare(rounds: int) -> list[Comparison]:
     peer: list[float] = []
     our_p99: list[float] = []
     peer_p99: list[float] = []
-    with temporary_stack("bench", "reshard", SPEC, lambda _line: None) as stack:
+    with throwaway_stack(SPEC, "bench", "reshard") as stack:
         access = stack.access
         fill(access)
         home = dict(_slots(access).owners)

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from bench.comparison import Comparison
+from bench.pulumi_stack import PulumiStack, pulumi_stack
 from topologies.drills import steady_state
 from topologies.drills.events import Operation
 from topologies.drills.history import HistoryFile, read_history
@@ -22,9 +23,7 @@ from topologies.drills.load.load_plan import Load, client_settings
 from topologies.hosts.docker_client import docker_client
 from topologies.servers.application_client import application_client
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import pulumi
 from topologies.stack.inventory import Access
-from topologies.temporary_stack import TemporaryStack, temporary_stack
 
 BASE_IMAGE = "redis-topologies/node:redis-8.0"
 OTHER_IMAGE = "redis-topologies-bench:{}"
@@ -49,7 +48,7 @@ def compare(rounds: int) -> list[Comparison]:
     restarts: list[float] = []
     replacements: list[float] = []
     lost: list[float] = []
-    with _images(rounds + 1), temporary_stack("bench", "rolling", SPEC, lambda _line: None) as stack:
+    with _images(rounds + 1), pulumi_stack("rolling", SPEC) as stack:
         _fill(stack.access)
         for number in range(1, rounds + 1):
             for gaps, change in (
@@ -91,7 +90,7 @@ def _fill(access: Access) -> None:
     client.close()
 
 
-def _change_under_load(stack: TemporaryStack, change: dict[str, str]) -> tuple[float, int]:
+def _change_under_load(stack: PulumiStack, change: dict[str, str]) -> tuple[float, int]:
     """Seconds of the longest gap from the start of `pulumi up` on, and the number of acknowledged writes that are gone."""
     access = stack.access
     slots = steady_state.current_slots(steady_state.require_steady(access), access.inventory)
@@ -105,8 +104,8 @@ def _change_under_load(stack: TemporaryStack, change: dict[str, str]) -> tuple[f
             time.sleep(SETTLE_SECONDS)
             since = int(process.ask("clock")["now"] - origin)
             for name, value in change.items():
-                pulumi.run(["config", "set", name, value, "--stack", stack.name], stack.name, environment=stack.environment)
-            pulumi.up(stack.name, environment=stack.environment)
+                stack.pulumi("config", "set", name, value)
+            stack.up()
             time.sleep(SETTLE_SECONDS)
             process.ask("stop", within=30)
             process.ask("audit", within=FINAL_READ_SECONDS * 10, seconds=FINAL_READ_SECONDS)

@@ -23,7 +23,7 @@ from topologies.health.slots import cluster_slots
 from topologies.servers.node_connections import Fleet, endpoint, plain_endpoint
 from topologies.servers.replies import info_fields
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.temporary_stack import temporary_stack
+from topologies.throwaway.stack import throwaway_stack
 
 IMAGE = "redis-topologies/node:redis-8.0"
 SHARDS = (1, 3, 6)
@@ -97,9 +97,7 @@ def _comparisons(name: str, ours: list[Figures], peer: list[Figures]) -> Iterato
 @contextmanager
 def _stack(shards: int, fields: Mapping[str, Any]) -> Iterator[Access]:
     shape = {"topology": "cluster", "shards": shards, "replicas": 0} if shards > 1 else {"topology": "standalone"}
-    with temporary_stack(
-        "bench", "throughput", {**shape, "memory": {"maxmemory": "256mb"}, **fields}, lambda _line: None
-    ) as stack:
+    with throwaway_stack({**shape, "memory": {"maxmemory": "256mb"}, **fields}, "bench", "throughput") as stack:
         with Fleet(stack.access) as fleet:
             fleet.each(lambda link: link.ask("ACL", "SETUSER", USER, "on", "nopass", "~*", "&*", "+@all"))
         yield stack.access

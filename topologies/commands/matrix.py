@@ -6,28 +6,29 @@ measure a part of it again and keep the rest of --results. --careless plays the 
 Exit code 0 when every drill gave a result, 20 otherwise. A workload that breaks is a result.
 """
 
-import json
 import os
 import platform
-import subprocess
-import sys
-import time
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Annotated, Any
+from tempfile import TemporaryDirectory
+from typing import Annotated
 
 import typer
 import yaml
 from pydantic import ValidationError
 
 from topologies.commands._command import JsonOption, make_console, print_json
-from topologies.drills.steady_state import find_problem
+from topologies.commands.drill import new_seed
+from topologies.drills.definition import find
+from topologies.drills.report.journal import worst_workload_results
+from topologies.drills.run_drills import run_unlocked
+from topologies.drills.runner import DrillRequest
 from topologies.drills.workloads.comparison import POLICIES, Policy, Result, Results, page
 from topologies.drills.workloads.registry import NAIVE, RECIPES
-from topologies.errors import CheckFailed, ExitCode, InvalidInput
+from topologies.errors import ExitCode, InvalidInput
 from topologies.paths import PROJECT_FOLDER
-from topologies.temporary_stack import TemporaryStack, temporary_stack
+from topologies.throwaway.stack import throwaway_stack
 
 PAGE = PROJECT_FOLDER / "docs" / "guide" / "choosing-results.md"
 DRILLS = {
@@ -40,7 +41,6 @@ SHORT_TIMEOUTS = {
 }
 """Shorter than in production, so that the failovers are shorter, too."""
 POLICY_NAMES = [policy.name for policy in POLICIES]
-DRILL_SECONDS = 300
 HEALTHY_SECONDS = 90
 
 
@@ -49,38 +49,21 @@ def measure(topology: str, policy: Policy, drills: Sequence[str], workloads: Seq
     shipped = yaml.safe_load((PROJECT_FOLDER / "configs" / f"{topology}.yaml").read_text())
     spec = {**shipped, **SHORT_TIMEOUTS[topology], **policy.spec}
     console = make_console(stderr=True)
-    with temporary_stack("matrix", f"{topology}-{policy.name}", spec, console.print) as stack:
+    with throwaway_stack(spec, "matrix", f"{topology}-{policy.name}", console.print) as stack, TemporaryDirectory() as folder:
         for drill in drills:
-            wait_until_steady(stack)
-            result = run_drill(stack, drill, workloads)
-            console.print(f"  {drill}: {result['result']}: {result['summary']}")
-            for found in result["workloads"]:
+            request = DrillRequest(
+                find(drill), Path(folder), seed=new_seed(), patience_seconds=HEALTHY_SECONDS, check_roles=False,
+                workloads=tuple(workloads),
+            )  # fmt: skip
+            journal = run_unlocked(stack.access, request, lambda _line: None)
+            if journal.interrupted:
+                raise KeyboardInterrupt
+            console.print(f"  {drill}: {journal.result}: {journal.summary}")
+            for found, _ in worst_workload_results(journal.repetitions):
                 yield Result(
-                    topology=topology, policy=policy.name, drill=drill, workload=found["name"], verdict=found["verdict"],
-                    sentence=found["sentence"], figures=found["figures"], date=datetime.now(UTC).date().isoformat(),
+                    topology=topology, policy=policy.name, drill=drill, workload=found.name, verdict=found.verdict,
+                    sentence=found.sentence, figures=found.figures, date=datetime.now(UTC).date().isoformat(),
                 )  # fmt: skip
-
-
-def wait_until_steady(stack: TemporaryStack) -> None:
-    deadline = time.monotonic() + HEALTHY_SECONDS
-    while reason := find_problem(stack.access):
-        if time.monotonic() > deadline:
-            raise CheckFailed(f"stack {stack.name} did not become healthy within {HEALTHY_SECONDS} s: {reason}")
-        time.sleep(0.5)
-
-
-def run_drill(stack: TemporaryStack, drill: str, workloads: Sequence[str]) -> dict[str, Any]:
-    """The output of `redis-topologies drill run --json`."""
-    command = [sys.executable, "redis-topologies drill", "run", drill, "--stack", stack.name, "--no-up", "--json"]
-    answer = subprocess.run(
-        [*command, "--workload", ",".join(workloads)], cwd=PROJECT_FOLDER, env=dict(stack.environment), capture_output=True,
-        text=True, check=False, timeout=DRILL_SECONDS,
-    )  # fmt: skip
-    try:
-        output: dict[str, Any] = json.loads(answer.stdout)
-    except ValueError:
-        return {"result": "broken", "summary": answer.stderr[-300:], "workloads": []}
-    return output
 
 
 def read_results(file: Path) -> Results | None:

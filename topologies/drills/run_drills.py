@@ -51,7 +51,7 @@ class DrillResult:
 def run_drill(access: Access, request: DrillRequest, report_progress: Progress) -> Journal:
     """Run a drill and write its report. Raises ToolkitError if it is refused, before anything is broken."""
     with drill_lock(StackContainers(access.inventory), request.drill.name):
-        return _run_and_report(access, request, report_progress)
+        return run_unlocked(access, request, report_progress)
 
 
 def run_all(
@@ -84,15 +84,18 @@ def worst_exit_code(codes: Iterable[ExitCode]) -> ExitCode:
 
 def _result_of(access: Access, request: DrillRequest, report_progress: Progress) -> DrillResult:
     try:
-        return DrillResult(request, journal=_run_and_report(access, request, report_progress))
+        return DrillResult(request, journal=run_unlocked(access, request, report_progress))
     except ToolkitError as error:
         return DrillResult(request, refusal=error)
     except KeyboardInterrupt:
         return DrillResult(request)
 
 
-def _run_and_report(access: Access, request: DrillRequest, report_progress: Progress) -> Journal:
-    """Run a drill, again while the machine stalls too much to measure anything, and write the report of the last run."""
+def run_unlocked(access: Access, request: DrillRequest, report_progress: Progress) -> Journal:
+    """Run a drill, again while the machine stalls too much to measure anything, and write the report of the last run.
+
+    The caller holds the locks, or nobody else knows the stack.
+    """
     with _stack_for(access, request, report_progress) as (first_access, own_request):
         own_access, deadline = first_access, time.monotonic() + REPEAT_SECONDS
         notes = own_request.notes
@@ -125,7 +128,7 @@ def _stack_for(access: Access, request: DrillRequest, report_progress: Progress)
     megabytes = request.drill.fault.megabytes
     note = f"This drill ran on a temporary twin of {access.inventory.stack}, with test disks of {megabytes} MiB."
     with twin_of(access.inventory, megabytes, report_progress) as twin:
-        yield twin, replace(request, check_roles=False, patience_seconds=STEADY_SECONDS, notes=(note, *request.notes))
+        yield twin.access, replace(request, check_roles=False, patience_seconds=STEADY_SECONDS, notes=(note, *request.notes))
 
 
 def _save(result: Journal, request: DrillRequest) -> None:

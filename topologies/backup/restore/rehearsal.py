@@ -1,7 +1,4 @@
-"""Rehearses a restore: into a temporary stack on a network of its own, which is used, measured and removed.
-
-It runs on the machine that has Pulumi.
-"""
+"""Rehearses a restore: into a temporary stack on a network of its own, which is used, measured and removed."""
 
 import secrets
 import time
@@ -24,7 +21,8 @@ from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access
 from topologies.stack.lock import alone
-from topologies.temporary_stack import copied_spec, temporary_stack
+from topologies.throwaway.isolation import without_other_topologies
+from topologies.throwaway.stack import throwaway_stack
 
 PURPOSE = "rehearsal"
 KEY_PURPOSE = "key rehearsal"
@@ -63,12 +61,13 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     def say(text: str) -> None:
         report({"event": "phase", "text": text})
 
+    copied = without_other_topologies({**(spec or manifest.spec), "objectives": {}})
     began = time.monotonic()
     try:
         with (
             alone(backups.stack, PURPOSE),
             noted(backups.access.inventory, "rehearsal") if backups.access else nullcontext(),
-            temporary_stack(PURPOSE, backups.stack, copied_spec(spec or manifest.spec), say) as temporary,
+            throwaway_stack(copied, PURPOSE, backups.stack, say) as temporary,
         ):
             up_seconds = time.monotonic() - began
             if manifest.digest is None:

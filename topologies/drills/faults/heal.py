@@ -13,7 +13,6 @@ from topologies.hosts import owned_objects
 from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import DRILL, alone
-from topologies.temporary_stack import remove_abandoned
 
 POLL_SECONDS = 0.5
 
@@ -46,7 +45,7 @@ def _heal(containers: StackContainers, observation: Observation) -> list[str]:
         for found in owned_objects.remove_all(engine, purpose, inventory.stack)
     ]
     done = [f"{one.kind} {one.name}: removed" for one in removed]
-    done += [f"{name}: removed" for name in remove_abandoned(twin.PURPOSE, inventory.stack)]
+    done += [f"{name}: removed" for name in twin.remove_abandoned_twins(inventory.stack)]
     if created := create_missing_nodes(containers, inventory.nodes):
         done.append(created)
 

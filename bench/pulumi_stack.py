@@ -1,0 +1,83 @@
+"""A stack that Pulumi creates, in a backend of its own, for benchmarks whose subject is `pulumi up`."""
+
+import json
+import os
+import secrets
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from topologies.errors import ToolkitError
+from topologies.hosts import owned_objects
+from topologies.hosts.docker_client import docker_client
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.inventory import Access, parse_access
+from topologies.stack.ownership import local_backend
+from topologies.throwaway.isolation import isolated
+from topologies.throwaway.names import new_name
+from topologies.throwaway.removal import remove_abandoned, remove_stack
+
+ROOT = Path(__file__).resolve().parent.parent
+PURPOSE = "bench"
+UP = ("up", "--yes", "--skip-preview")
+ONE_STATE_WRITE = {"PULUMI_SKIP_CHECKPOINTS": "true"}
+"""As for a user's first `up`: the state is written once, at the end."""
+
+
+@dataclass(frozen=True)
+class PulumiStack:
+    """Commands reach it with `environment`. `up_seconds` is how long the first `pulumi up` took."""
+
+    name: str
+    access: Access
+    environment: Mapping[str, str]
+    up_seconds: float
+
+    def pulumi(self, *arguments: str) -> str:
+        return _pulumi(self.name, self.environment, *arguments)
+
+    def up(self) -> None:
+        self.pulumi(*UP)
+
+
+@contextmanager
+def pulumi_stack(topic: str, spec: Mapping[str, Any]) -> Iterator[PulumiStack]:
+    """A stack that is up. It is removed by its labels: at the end, or by the next run if this one is killed."""
+    name, client = new_name(topic, PURPOSE), docker_client(LOCAL_HOST)
+    remove_abandoned(client, PURPOSE, topic)
+    with tempfile.TemporaryDirectory() as folder:
+        environment = {
+            **{key: value for key, value in os.environ.items() if key != "PULUMI_CONFIG_PASSPHRASE_FILE"},
+            **ONE_STATE_WRITE,
+            "PULUMI_BACKEND_URL": local_backend(Path(folder)),
+            "PULUMI_CONFIG_PASSPHRASE": secrets.token_hex(16),
+            owned_objects.ENVIRONMENT: json.dumps(owned_objects.labels(PURPOSE, topic)),
+        }
+        file = Path(folder) / "spec.yaml"
+        file.write_text(yaml.safe_dump({**isolated(spec), "change": spec.get("change", {})}))
+        try:
+            _pulumi(name, environment, "stack", "init")
+            _pulumi(name, environment, "config", "set", "spec", str(file))
+            began = time.monotonic()
+            _pulumi(name, environment, *UP)
+            up_seconds = time.monotonic() - began
+            outputs = json.loads(_pulumi(name, environment, "stack", "output", "--json", "--show-secrets"))
+            yield PulumiStack(name, parse_access(outputs, name), environment, up_seconds)
+        finally:
+            remove_stack(client, name, PURPOSE, topic)
+            (ROOT / ".stacks" / f"Pulumi.{name}.yaml").unlink(missing_ok=True)
+
+
+def _pulumi(stack: str, environment: Mapping[str, str], *arguments: str) -> str:
+    command = ["pulumi", *arguments, "--stack", stack, "--non-interactive"]
+    done = subprocess.run(command, cwd=ROOT, env=dict(environment), capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise ToolkitError(f"`{' '.join(command)}` failed: {done.stdout[-2000:]}{done.stderr[-2000:]}")
+    return done.stdout

@@ -1,0 +1,27 @@
+"""What a throwaway stack takes over from a spec: nothing that leads to a real stack, its backups, receivers or hosts. Pure."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from topologies.spec.spellings import standard_spelling
+
+LEFT_OUT = ("backup", "restore_from", "network", "data", "change", "monitoring", "hosts")
+"""Sections that name something outside the stack, or outlive it."""
+THIS_MACHINE = "localhost"
+
+
+def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """The topology, engine, sizes and settings of a spec, which may be as a user wrote it or as an inventory has it."""
+    given = standard_spelling(spec)
+    kept = {name: value for name, value in given.items() if name not in LEFT_OUT}
+    if isinstance(tls := given.get("tls"), Mapping):  # the key of a real authority must not sign for a throwaway stack
+        kept["tls"] = {name: value for name, value in tls.items() if name != "ca"}
+    if isinstance(network := given.get("network"), Mapping) and network.get("announce") == THIS_MACHINE:
+        kept["network"] = {"announce": THIS_MACHINE}
+    return {**kept, "data": {"on_destroy": "delete"}}
+
+
+def without_other_topologies(spec: Mapping[str, Any]) -> dict[str, Any]:
+    """An inventory has the sections of all topologies, but a spec may only have its own."""
+    others = {"sentinel", "cluster"} - {spec["topology"]}
+    return {name: value for name, value in spec.items() if name not in others}

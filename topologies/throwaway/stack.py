@@ -1,0 +1,166 @@
+"""Creates a throwaway stack through the Docker API, from the same plan, container descriptions and convergence as a real one."""
+
+import logging
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from docker.errors import APIError
+
+from topologies.errors import CheckFailed, Unreachable
+from topologies.hosts import owned_objects
+from topologies.hosts.container import create_container
+from topologies.hosts.copy_to_volume import archive
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.node_description import node_description
+from topologies.plan import outputs
+from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
+from topologies.plan.config_files import CONFIG, shared_files, stack_files
+from topologies.plan.nodes import Plan, make_plan
+from topologies.progress import Report
+from topologies.security.acl_rules import user_names
+from topologies.security.password_generations import credentials
+from topologies.servers.tls_handshake import fingerprint
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.load import spec_from_data
+from topologies.stack.inventory import Access, Credentials, Inventory
+from topologies.throwaway.isolation import isolated
+from topologies.throwaway.lease import create_carrier, hold_lease, lease_files, leased
+from topologies.throwaway.names import new_name
+from topologies.throwaway.network import claim_network
+from topologies.throwaway.removal import SANDBOX, remove_abandoned, remove_stack
+
+OWNER = "throwaway"
+"""In place of the id of a Pulumi backend, so that no real stack adopts anything of it."""
+AT_ONCE = 8
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class ThrowawayStack:
+    """A throwaway stack that is ready. `connection` is what a real stack has as its output of that name."""
+
+    access: Access
+    connection: Mapping[str, Any] = field(repr=False)
+
+    @property
+    def name(self) -> str:
+        return self.access.inventory.stack
+
+
+@dataclass(frozen=True)
+class _Secrets:
+    passwords: dict[str, str] = field(repr=False)
+    logins: Mapping[str, Any]
+    certificates: NodeCertificates = field(repr=False)
+
+
+@contextmanager
+def throwaway_stack(
+    spec: Mapping[str, Any],
+    purpose: str = SANDBOX,
+    for_stack: str | None = None,
+    progress: Report = log.info,
+    create_volumes: Callable[[Plan], None] = lambda _plan: None,
+) -> Iterator[ThrowawayStack]:
+    """A stack with the `isolated` part of a spec, on this environment's Docker engine; removed at the end, whatever happens.
+
+    `for_stack` is the stack whose rehearsal or twin it is; a process can have one at a time. `create_volumes` may create data
+    volumes in its own way, with the plan's labels. Raises InvalidInput for the spec, and other ToolkitErrors.
+    """
+    name = new_name(for_stack, purpose)
+    checked = spec_from_data(isolated(spec), f"the spec of this {purpose}", name)
+    labels = owned_objects.labels(purpose, for_stack or name)
+    with ExitStack() as held:
+        client = docker_client(LOCAL_HOST)
+        held.callback(client.close)
+        if for_stack:
+            remove_abandoned(client, purpose, for_stack)
+        held.callback(_remove, client, name, purpose, for_stack or name, progress)
+        progress(f"creating {name}")
+        # Ctrl-C interrupts only the main thread. So every request in the pool has ended before the removal lists what exists.
+        with _docker_errors(name), ThreadPoolExecutor(AT_ONCE) as pool:
+            plan_for = partial(make_plan, checked, name, owner=OWNER, labels=labels)
+            plan = pool.submit(claim_network, client, checked, name, plan_for).result()
+            create_volumes(plan)
+            stack = _start(client, pool, plan, held)
+        yield stack
+
+
+def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> ThrowawayStack:
+    """Primaries start first: those of a cluster refuse writes for two seconds, and everything else fits into that time."""
+    secrets = _new_secrets(plan)
+    containers = [leased(node_description(plan, node)) for node in plan.nodes]
+    volumes = {plan.config_volume: plan.labels} | {node.volume: node.labels for node in plan.nodes}
+    first = [container for container in containers if container.name in {node.container for node in plan.primaries}]
+
+    _finish(pool.submit(client.api.create_volume, name, labels=dict(labels)) for name, labels in volumes.items())
+    files = pool.submit(_write_files, client, plan, secrets)
+
+    def start(container: Any) -> None:
+        created = create_container(client, container)
+        files.result()
+        created.start()
+
+    _finish(pool.submit(start, container) for container in first)
+    others = [pool.submit(start, container) for container in containers if container not in first]
+    from topologies.throwaway.ready import make_ready  # noqa: PLC0415 - slow, so it loads while Docker works
+
+    _finish(others)
+    lease = pool.submit(held.enter_context, hold_lease(client, plan))
+    image_id = client.api.inspect_image(plan.image)["Id"]
+    observation = make_ready(_access(plan, secrets, image_id, ""))
+    lease.result()
+    version = " ".join(sorted({node.info.version for node in observation.nodes if node.info}))
+    connection = outputs.connection(plan, secrets.passwords, secrets.certificates.ca)
+    return ThrowawayStack(_access(plan, secrets, image_id, version), connection)
+
+
+def _finish(jobs: Iterable[Future[Any]]) -> None:
+    for job in list(jobs):
+        job.result()
+
+
+def _new_secrets(plan: Plan) -> _Secrets:
+    made, certificates = credentials(user_names(plan.spec), {}, {}), NO_CERTIFICATES
+    if plan.spec.tls.is_on:
+        from topologies.security.node_certificates import renewed  # noqa: PLC0415 - slow, and not every stack has TLS
+
+        issued = renewed({"stack": plan.stack, "names": certified_names(plan)}, {})
+        certificates = NodeCertificates(issued["ca"], issued["nodes"])
+    return _Secrets(made["passwords"], made["logins"], certificates)
+
+
+def _write_files(client: Any, plan: Plan, secrets: _Secrets) -> None:
+    files = shared_files() | lease_files() | stack_files(plan, secrets.passwords, secrets.certificates, secrets.logins)
+    create_carrier(client, plan)
+    client.api.put_archive(plan.carrier, CONFIG, archive(files))
+
+
+def _access(plan: Plan, secrets: _Secrets, image_id: str, version: str) -> Access:
+    shown = {node: fingerprint(pem) for node, pem in secrets.certificates.nodes.items()}
+    inventory = outputs.inventory(plan, image_id, version, secrets.certificates.ca, shown, secrets.logins)
+    return Access(inventory=Inventory.model_validate(inventory), credentials=Credentials.of(secrets.passwords))
+
+
+@contextmanager
+def _docker_errors(name: str) -> Iterator[None]:
+    try:
+        yield
+    except APIError as error:
+        raise Unreachable(f"Docker cannot create {name}: {error.explanation or error}") from None
+
+
+def _remove(client: Any, name: str, purpose: str, for_stack: str, progress: Report) -> None:
+    progress(f"removing {name}")
+    try:
+        remove_stack(client, name, purpose, for_stack)
+    except KeyboardInterrupt:
+        remove_stack(client, name, purpose, for_stack)
+        raise
+    except (CheckFailed, Unreachable) as error:  # must not hide the result, or the error that ended the stack
+        log.warning("%s; the next %s removes it", error, purpose)
