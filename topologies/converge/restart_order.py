@@ -97,7 +97,7 @@ def newer_replicas(observation: Observation, inventory: Inventory) -> str | None
 
 
 def accepts_loss(inventory: Inventory) -> bool:
-    return bool(inventory.spec.get("change", {}).get("accept_loss"))
+    return inventory.declared.change.accept_loss
 
 
 def _keys_in_memory_only(state: NodeState) -> int:

@@ -115,9 +115,9 @@ def _make(containers: Containers, inventory: Inventory, nodes: Collection[NodeEn
     pattern = next((node for node in inventory.data_nodes if containers.inspect(node)), None)
     if pattern is None:
         raise CheckFailed(f"no data node of stack {inventory.stack} has a container, so no temporary replica can be made like it")
-    engine = inventory.spec["engine"]
+    engine = inventory.declared.engine
     for node in nodes:
-        containers.make_like(pattern, node, image, engine.get("user") or engine["name"], TEMPORARY_REPLICA)
+        containers.make_like(pattern, node, image, engine.user or engine.name, TEMPORARY_REPLICA)
 
 
 def _remove(containers: Containers, nodes: Collection[NodeEntry]) -> None:

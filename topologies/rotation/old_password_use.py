@@ -50,7 +50,7 @@ def old_password_use(fleet: Fleet, inventory: Inventory) -> list[OldPasswordUse]
     rotated = {
         user: login
         for user, login in inventory.logins.items()
-        if (login.also_valid or login.retired) and login.issued and user in (APPLICATION_USER, *inventory.spec.get("users", {}))
+        if (login.also_valid or login.retired) and login.issued and user in (APPLICATION_USER, *inventory.declared.users)
     }
     if not rotated:
         return []

@@ -14,7 +14,7 @@ from topologies.stack.inventory import Inventory
 def is_unfinished(rotations: Rotations, inventory: Inventory) -> bool:
     """Whether a phase is left, or the last one is in the configuration, but was never carried out."""
     old_password = any(login.also_valid for user, login in inventory.logins.items() if user in rotations.passwords)
-    old_authority = rotations.ca is not None and not inventory.spec["tls"].get("ca") and inventory.ca.count(PEM_END) > 1
+    old_authority = rotations.ca is not None and not inventory.declared.tls.ca and inventory.ca.count(PEM_END) > 1
     return rotations.unfinished or old_password or old_authority
 
 
@@ -46,7 +46,7 @@ def authority_warning(inventory: Inventory, now: datetime) -> str | None:
     begins, expires = authority.not_valid_before_utc.timestamp(), authority.not_valid_after_utc.timestamp()
     if now.timestamp() < renewal_time(begins, expires):
         return None
-    is_from_folder = inventory.spec["tls"].get("ca")
+    is_from_folder = inventory.declared.tls.ca
     how = (
         "docs/guide/tls.md#change-the-authority" if is_from_folder else f"`redis-topologies rotate --stack {inventory.stack} ca`"
     )

@@ -23,7 +23,7 @@ def what_is_due(inventory: Inventory, settings: RotationSettings, observation: O
     if shown and _is_older(min(shown), settings.certificates, observation.at):
         yield "certificates"
     authorities = [issue_time(one.not_valid_before_utc.timestamp()) for one in load_certificates(inventory.ca)] if shown else []
-    is_ending = not inventory.spec["tls"].get("ca") and authority_warning(inventory, datetime.fromtimestamp(observation.at, UTC))
+    is_ending = not inventory.declared.tls.ca and authority_warning(inventory, datetime.fromtimestamp(observation.at, UTC))
     if authorities and (is_ending or _is_older(max(authorities), settings.ca, observation.at)):
         yield "ca"
 
