@@ -92,7 +92,9 @@ def _type(schema: Mapping[str, Any]) -> str:
         items = schema.get("items") or {"anyOf": schema.get("prefixItems", [{"type": "string"}])}
         return f"Sequence[{_type(items)}]"
     if schema.get("type") == "object":
-        return f"Mapping[{_type(schema.get('propertyNames', {'type': 'string'}))}, {_type(schema['additionalProperties'])}]"
+        values = schema.get("additionalProperties", True)
+        keys = _type(schema.get("propertyNames", {"type": "string"}))
+        return f"Mapping[{keys}, {'object' if values is True else _type(values)}]"
     return SIMPLE[schema["type"]]
 
 
