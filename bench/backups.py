@@ -11,21 +11,24 @@ from typing import Any
 
 from bench.client_latency import observed
 from bench.comparison import Comparison
-from topologies.backup.job.job_context import HOME, LOCAL
-from topologies.backup.job.run_job import IMAGE, StackBackups, home_volume, repository_volume, run_job
+from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
+from topologies.backup.job.protocol import Create, Show
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_files import restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
+from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.temporary_stack import TemporaryStack, temporary_stack
+from topologies.throwaway.stack import throwaway_stack
 
 KEYS = 300_000
 VALUE_BYTES = 1000
@@ -57,25 +60,26 @@ class Measured:
         mounts = [word for volume in (f"{self.backups.stack}-peer:/out", *volumes) for word in ("--volume", volume)]
         command = [
             "docker", "run", "--rm", "--user", "0:0", "--env", "REDISCLI_AUTH", "--network", network.name,
-            "--ip", f"{network.subnet.rpartition('.')[0]}.249", *mounts, IMAGE, "sh", "-c", script,
+            "--ip", f"{network.subnet.rpartition('.')[0]}.249", *mounts, CLIENT_IMAGE, "sh", "-c", script,
         ]  # fmt: skip
         environment = {**os.environ, "REDISCLI_AUTH": self.access.credentials.password("backup")}
         return subprocess.run(command, env=environment, check=True, capture_output=True, text=True).stdout.strip()
 
 
 @contextmanager
-def backups_of(stack: TemporaryStack) -> Iterator[StackBackups]:
+def backups_of(access: Access) -> Iterator[StackBackups]:
     """Backups of a stack, in volumes that are removed at the end."""
+    name = access.inventory.stack
     try:
-        yield StackBackups(stack.name, BackupSettings(), stack.access)
+        yield StackBackups(name, BackupSettings(), access)
     finally:
-        for volume in (f"{stack.name}-peer", home_volume(stack.name), repository_volume(stack.name)):
+        for volume in (f"{name}-peer", home_volume(name), repository_volume(name)):
             subprocess.run(["docker", "volume", "rm", "--force", volume], check=False, capture_output=True)
 
 
 @contextmanager
 def _stack_with_data() -> Iterator[Measured]:
-    with temporary_stack("bench", "backup", SPEC, lambda _line: None) as stack:
+    with throwaway_stack(SPEC, "bench", "backup") as stack:
         access = stack.access
         client: Any = application_client(access)
         for first in range(0, KEYS, BATCH):
@@ -87,7 +91,7 @@ def _stack_with_data() -> Iterator[Measured]:
         first_node, second_node = access.inventory.data_nodes
         is_first_primary = observe(access).of(first_node.name).is_primary
         primary, replica = (first_node, second_node) if is_first_primary else (second_node, first_node)
-        with backups_of(stack) as backups:
+        with backups_of(access) as backups:
             yield Measured(backups, access, primary, replica)
 
 
@@ -103,7 +107,7 @@ def compare_backup(rounds: int) -> list[Comparison]:
             without.append(figures["p99_ms"])
             with observed(stack.access, figures):
                 began = time.monotonic()
-                manifest = Manifest.model_validate(run_job(stack.backups, "create"))
+                manifest = run_job(stack.backups, Create())
                 ours.append(manifest.bytes / 1e6 / (time.monotonic() - began))
             during.append(figures["p99_ms"])
     return [
@@ -130,7 +134,7 @@ def compare_restore(rounds: int) -> list[Comparison]:
     """Seconds until writes are accepted, next to `restic restore` plus the server's own loading time."""
     ours, peer = [], []
     with _stack_with_data() as stack:
-        run_job(stack.backups, "create")
+        run_job(stack.backups, Create())
         verify_digest(stack.backups, stack.access.inventory, _newest(stack), lambda _line: None)
         manifest = _newest(stack)
         for _ in range(rounds):
@@ -148,7 +152,7 @@ def compare_restore(rounds: int) -> list[Comparison]:
 
 
 def _newest(stack: Measured) -> Manifest:
-    return Manifest.model_validate(run_job(stack.backups, "show", backup="latest"))
+    return run_job(stack.backups, Show("latest"))
 
 
 def _load_seconds(node: NodeEntry) -> float:

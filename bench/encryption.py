@@ -7,15 +7,15 @@ from typing import Any
 from bench.backups import backups_of
 from bench.comparison import Comparison
 from bench.provisioning import forming_seconds
+from bench.pulumi_stack import pulumi_stack
 from bench.resharding import SPEC, fill, move_slots
+from topologies.backup.job.protocol import Create
 from topologies.backup.job.run_job import run_job
-from topologies.backup.repository.manifest import Manifest
 from topologies.benchmark import measure as benchmark
 from topologies.benchmark.result import LoadSettings
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access
-from topologies.temporary_stack import TemporaryStack, temporary_stack
 
 VALUE_BYTES = 500
 """With the 200,000 keys of the comparison `reshard`: 100 MB for the backup."""
@@ -48,20 +48,18 @@ def _pair(measured: dict[str, list[dict[str, float]]], name: str) -> tuple[tuple
 
 
 def _figures(spec: dict[str, Any]) -> dict[str, float]:
-    began: list[float] = []
-    with temporary_stack("bench", "tls", spec, lambda _line: None, lambda _name: began.append(time.perf_counter())) as stack:
-        up = time.perf_counter() - began[0]
+    with pulumi_stack("tls", spec) as stack:
         before = server_work(stack.access)
         load = benchmark.run(stack.access, LOAD, LOAD_ROUNDS, lambda _round: None)
         seconds, commands = (after - earlier for after, earlier in zip(server_work(stack.access), before, strict=True))
         fill(stack.access, VALUE_BYTES)
         return {
-            "up": up,
+            "up": stack.up_seconds,
             "requests": median(load.values("requests_per_second")),
             "p50": median(load.values("p50_ms")),
             "p99": median(load.values("p99_ms")),
             "processor time of the servers per request": seconds / commands * 1e6,
-            "backup": _backup_speed(stack),
+            "backup": _backup_speed(stack.access),
             "moving slots": move_slots(stack.access),
         }
 
@@ -74,8 +72,8 @@ def server_work(access: Access) -> tuple[float, int]:
     return seconds, sum(int(one["total_commands_processed"]) for one in answers)
 
 
-def _backup_speed(stack: TemporaryStack) -> float:
-    with backups_of(stack) as backups:
+def _backup_speed(access: Access) -> float:
+    with backups_of(access) as backups:
         began = time.perf_counter()
-        manifest = Manifest.model_validate(run_job(backups, "create"))
+        manifest = run_job(backups, Create())
         return manifest.bytes / 1e6 / (time.perf_counter() - began)

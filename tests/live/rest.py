@@ -17,7 +17,7 @@ from docker.errors import APIError, NotFound
 
 from tests.live.harness import Stack, engine
 from tests.waiting import wait_until
-from topologies.backup.job.run_job import IMAGE
+from topologies.plan.nodes import CLIENT_IMAGE
 
 USER = "backups"
 FOLDER = "/tmp/data"  # noqa: S108 - the container's own
@@ -106,7 +106,7 @@ def rest_server(checks_uploads: bool = True, folder: str = "shop", is_append_onl
     name, temporary = f"t-rest-{port}", tempfile.TemporaryDirectory()
     server = RestServer(name, f"rest:https://{host}:{port}/{folder}/", f"{temporary.name}/ca.pem", password)
     engine().containers.run(
-        IMAGE, ["-c", SERVE], entrypoint="sh", detach=True, network_mode="host", name=server.name,
+        CLIENT_IMAGE, ["-c", SERVE], entrypoint="sh", detach=True, network_mode="host", name=server.name,
         environment={
             "LOGIN": f"{USER}:{{SHA}}{login}", "LISTEN": f"{host}:{port}",
             "OPTIONS": f"{'' if checks_uploads else '--no-verify-upload'} {'--append-only' if is_append_only else ''}",

@@ -77,7 +77,7 @@ def restore(
     target = load_access(to or stack)
     with (
         telling() as (say, watch),
-        extracted_moment(backups_of(stack), second, lambda event: say(str(event["text"])), owner) as (plan, contents),
+        extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),
     ):
         say(f"{utc_time(second)}: {', '.join(f'shard {node.shard} from {node.node}' for node in plan.nodes)}")
         done = copy_into_closed_stack(target, contents, replace, f"archive-{second}", say, watch)

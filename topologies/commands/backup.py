@@ -16,8 +16,9 @@ usage: redis-topologies backup create --stack NAME [--json]        a snapshot of
 
 import getpass
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import asdict
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any
@@ -25,22 +26,25 @@ from typing import Annotated, Any
 import typer
 from rich import box
 from rich.console import Console
-from rich.progress import BarColumn, DownloadColumn, Progress, TextColumn, TransferSpeedColumn
+from rich.progress import BarColumn, DownloadColumn, Progress, TaskID, TextColumn, TransferSpeedColumn
 from rich.table import Table
 
 from topologies.backup.agent.schedule import rehearsal_due
-from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.job import protocol
+from topologies.backup.job.protocol import BackupSummary, Transfer, Watch
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.digest_check import not_compared, verify_digest
 from topologies.backup.restore.rehearsal import opened_with_key, rehearse
+from topologies.backup.stack_backups import StackBackups
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
 from topologies.data.digest import Comparison, compare, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.paths import PROJECT_FOLDER
 from topologies.plural import plural
+from topologies.progress import Report
 from topologies.servers.replies import format_slots
-from topologies.spec.fields.backup import BackupSettings
 from topologies.stack import other_project, stack_config
 from topologies.stack.pulumi import load_access
 from topologies.stack.recorded_owner import owner_of
@@ -50,7 +54,6 @@ BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the
 DigestOption = Annotated[
     bool, typer.Option("--digest/--no-digest", help="Load the snapshots into scratch servers, which takes as much memory.")
 ]
-Report = Callable[[dict[str, Any]], None]
 
 
 def backups_of(stack: str) -> StackBackups:
@@ -63,8 +66,7 @@ def backups_of(stack: str) -> StackBackups:
         values = stack_config.settings(stack)
         owner = owner_of(stack, values)
         return StackBackups(stack, stack_config.read_spec(stack, values).backup, configured_owner=owner)
-    settings = BackupSettings.model_validate(access.inventory.spec.get("backup", {}))
-    return StackBackups(stack, settings, access)
+    return StackBackups(stack, access.inventory.declared.backup, access)
 
 
 @app.callback()
@@ -80,32 +82,27 @@ def create_command(
     """Store a snapshot of every shard, then compute the digest of the backup."""
     backups = backups_of(stack_of(context, stack))
     console = make_console(stderr=True)
-    with progress_on(console) as report:
-        made = run_job(backups, "create", report)
+    with progress_bars(console) as watch:
+        made = run_job(backups, protocol.Create(), console.print, watch=watch)
     if digest:
-        made |= {"digest": proven(backups, made, console)}
+        made = made.model_copy(update={"digest": proven(backups, made, console.print)})
     if as_json:
-        print_json(made)
+        print_json(made.model_dump(mode="json"))
         return
-    size = sum(shard["bytes"] for shard in made["shards"])
-    keys = sum(shard["keys"] for shard in made["shards"])
-    cut = (
-        f"one cut, writes paused for {made['pause_seconds'] * 1000:.0f} ms"
-        if made["consistent"]
-        else f"skew {made['skew_seconds']:.2f} s"
-    )
+    pause = made.pause_seconds or 0
+    cut = f"one cut, writes paused for {pause * 1000:.0f} ms" if made.consistent else f"skew {made.skew_seconds:.2f} s"
     make_console().print(
-        f"backup {made['id']}: {plural(len(made['shards']), 'shard')}, about {keys:,} keys, {format_bytes(size)} in "
-        f"{made['ended'] - made['began']:.1f} s, {cut}",
+        f"backup {made.id}: {plural(len(made.shards), 'shard')}, about {made.keys:,} keys, {format_bytes(made.bytes)} in "
+        f"{made.ended - made.began:.1f} s, {cut}",
     )
 
 
 @app.command("list")
 def list_command(context: typer.Context, stack: EarlyStackOption = None, as_json: JsonOption = False) -> None:
     """Show all backups, the newest last."""
-    rows = run_job(backups_of(stack_of(context, stack)), "list")
+    rows = run_job(backups_of(stack_of(context, stack)), protocol.ListBackups())
     if as_json:
-        print_json(rows)
+        print_json([asdict(row) for row in rows])
         return
     if not rows:
         make_console().print("no backup yet")
@@ -119,17 +116,17 @@ def list_command(context: typer.Context, stack: EarlyStackOption = None, as_json
     make_console().print(table)
 
 
-def cells(row: dict[str, Any]) -> Iterator[str]:
+def cells(row: BackupSummary) -> Iterator[str]:
     """One backup for the table."""
-    yield row["id"]
-    yield row["state"]
-    yield str(row["shards"] or "")
-    yield f"{row['keys']:,}" if row["keys"] is not None else ""
-    yield format_bytes(row["bytes"]) if row["bytes"] is not None else ""
-    yield "none" if row["consistent"] else f"{row['skew_seconds']:.2f} s" if row["skew_seconds"] is not None else ""
-    yield row["engine"] or ""
-    yield str(row["verified"] or "no")[:19]
-    yield "" if row["state"] == "complete" else str(row["reason"] or "")
+    yield row.id
+    yield row.state
+    yield str(row.shards or "")
+    yield f"{row.keys:,}" if row.keys is not None else ""
+    yield format_bytes(row.bytes) if row.bytes is not None else ""
+    yield "none" if row.consistent else f"{row.skew_seconds:.2f} s" if row.skew_seconds is not None else ""
+    yield row.engine or ""
+    yield str(row.verified or "no")[:19]
+    yield "" if row.state == "complete" else str(row.reason or "")
 
 
 @app.command("show")
@@ -137,22 +134,22 @@ def show_command(
     context: typer.Context, backup: BackupArgument = "latest", stack: EarlyStackOption = None, as_json: JsonOption = False
 ) -> None:
     """Show one backup with its shards."""
-    made = run_job(backups_of(stack_of(context, stack)), "show", backup=backup)
+    made = run_job(backups_of(stack_of(context, stack)), protocol.Show(backup))
     if as_json:
-        print_json(made)
+        print_json(made.model_dump(mode="json"))
         return
     console = make_console()
-    console.print(f"backup {made['id']} of stack {made['stack']}: {made['topology']}, {made['engine']} {made['version']}")
+    console.print(f"backup {made.id} of stack {made.stack}: {made.topology}, {made.engine} {made.version}")
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
     for name in ("shard", "slots", "read from", "offset", "cut", "keys", "size", "sha256"):
         table.add_column(name, justify="right" if name in ("offset", "keys", "size") else "left")
-    for shard in made["shards"]:
-        slots = format_slots(tuple((low, high) for low, high in shard["slots"])) or "all"
-        cut = datetime.fromtimestamp(shard["cut"]).astimezone().isoformat(timespec="milliseconds")
-        words = (slots, f"{shard['source']} ({shard['source_role']})", str(shard["offset"]), cut, f"{shard['keys']:,}")
-        table.add_row(str(shard["shard"]), *words, format_bytes(shard["bytes"]), shard["sha256"][:16])
+    for shard in made.shards:
+        slots = format_slots(shard.slots) or "all"
+        cut = datetime.fromtimestamp(shard.cut).astimezone().isoformat(timespec="milliseconds")
+        words = (slots, f"{shard.source} ({shard.source_role})", str(shard.offset), cut, f"{shard.keys:,}")
+        table.add_row(str(shard.shard), *words, format_bytes(shard.bytes), shard.sha256[:16])
     console.print(table)
-    proof = made["digest"]
+    proof = made.digest
     summary = (
         f"digest {proof['digest']} of {proof['keys']:,} keys"
         if proof
@@ -169,9 +166,9 @@ def secret_command(
 ) -> None:
     """Store a secret that the repository needs; its value is read from standard input."""
     backups = backups_of(stack_of(context, stack))
-    done = run_job(backups, "secret", name=name, value=sys.stdin.read())
+    is_former_kept = run_job(backups, protocol.StoreSecret(name, sys.stdin.read()))
     make_console().print(f"stored {name} for the backups of stack {backups.stack}")
-    if done["former_password_kept"]:
+    if is_former_kept:
         make_console().print("the former one is kept, because backups that were made with it need it: see docs/guide/backup.md")
 
 
@@ -183,22 +180,19 @@ def verify_command(
     """Read a backup completely, and compare its checksums and digest."""
     backups = backups_of(stack_of(context, stack))
     console = make_console(stderr=True)
-    with progress_on(console) as report:
-        done = run_job(backups, "verify", report, backup=backup)
-    outcome = "only checksums were compared"
+    done = run_job(backups, protocol.Verify(backup), console.print)
+    outcome, proof = "only checksums were compared", None
     if digest and backups.access is None:
         console.print(f"stack {backups.stack} is not up, so only checksums were compared")
     elif digest:
-        made = run_job(backups, "show", backup=done["id"])
-        done |= {"digest": proven(backups, made, console)}
-        comparison = compare(of_data(made["digest"]), of_data(done["digest"])) if made["digest"] else None
-        outcome = f"{done['digest']['keys']:,} keys loaded, {digest_outcome(comparison)}"
+        made = run_job(backups, protocol.Show(done.id))
+        proof = proven(backups, made, console.print)
+        comparison = compare(of_data(made.digest), of_data(proof)) if made.digest else None
+        outcome = f"{proof['keys']:,} keys loaded, {digest_outcome(comparison)}"
     if as_json:
-        print_json(done)
+        print_json(asdict(done) | ({"digest": proof} if proof else {}))
         return
-    make_console().print(
-        f"backup {done['id']} is intact: {format_bytes(done['bytes'])} read in {done['seconds']:.1f} s; {outcome}"
-    )
+    make_console().print(f"backup {done.id} is intact: {format_bytes(done.bytes)} read in {done.seconds:.1f} s; {outcome}")
 
 
 def digest_outcome(comparison: Comparison | None) -> str:
@@ -208,11 +202,10 @@ def digest_outcome(comparison: Comparison | None) -> str:
     return f"digest compared{not_compared(comparison.left_out, comparison.left_out_fields)}"
 
 
-def proven(backups: StackBackups, made: dict[str, Any], console: Console) -> dict[str, Any]:
+def proven(backups: StackBackups, made: Manifest, report: Report) -> dict[str, Any]:
     """The digest of a backup of a running stack, compared with what the catalogue has or noted there."""
     assert backups.access is not None  # noqa: S101 - callers ask first
-    inventory = backups.access.inventory
-    return verify_digest(backups, inventory, Manifest.model_validate(made), lambda event: tell_phase(console, event)).to_data()
+    return verify_digest(backups, backups.access.inventory, made, report).to_data()
 
 
 @app.command("check")
@@ -223,14 +216,13 @@ def check_command(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Check the backups of a stack; exits with 10 when a check fails."""
-    with progress_on(make_console(stderr=True)) as report:
-        found = run_job(backups_of(stack_of(context, stack)), "check", report, read_data=read_data)
+    found = run_job(backups_of(stack_of(context, stack)), protocol.Check(read_data), make_console(stderr=True).print)
     if as_json:
-        print_json(found)
+        print_json([asdict(check) for check in found])
     for one in () if as_json else found:
-        hint = "" if one["ok"] or not one["hint"] else f" -> {one['hint']}"
-        make_console().print(f"{'ok ' if one['ok'] else 'BAD'} {one['name']}: {one['text']}{hint}")
-    return ExitCode.OK if all(one["ok"] for one in found) else ExitCode.MISSED
+        hint = "" if one.ok or not one.hint else f" -> {one.hint}"
+        make_console().print(f"{'ok ' if one.ok else 'BAD'} {one.name}: {one.text}{hint}")
+    return ExitCode.OK if all(one.ok for one in found) else ExitCode.MISSED
 
 
 @app.command("prune")
@@ -241,14 +233,13 @@ def prune_command(
     as_json: JsonOption = False,
 ) -> None:
     """Remove the backups that the retention does not keep; the same report with and without --dry-run."""
-    with progress_on(make_console(stderr=True)) as report:
-        judged = run_job(backups_of(stack_of(context, stack)), "prune", report, dry_run=dry_run)
+    judged = run_job(backups_of(stack_of(context, stack)), protocol.Prune(dry_run), make_console(stderr=True).print)
     if as_json:
-        print_json(judged)
+        print_json([asdict(decision) for decision in judged])
         return
     outcome = "would be removed" if dry_run else "removed"
     for one in judged:
-        make_console().print(f"{one['id']}  {'kept' if one['keep'] else outcome}: {', '.join(one['reasons'])}")
+        make_console().print(f"{one.id}  {'kept' if one.keep else outcome}: {', '.join(one.reasons)}")
 
 
 @app.command("rehearse")
@@ -274,7 +265,7 @@ def rehearse_command(
         except (OSError, UnicodeDecodeError) as error:
             raise UsageError(f"--key {key} cannot be read: {error}") from None
         with opened_with_key(text, passphrase(twice=False)) as opened:
-            show_rehearsal(rehearse(opened, None, backup, lambda event: tell_phase(make_console(stderr=True), event)), as_json)
+            show_rehearsal(rehearse(opened, None, backup, make_console(stderr=True).print), as_json)
         return
     name = stack_of(context, stack)
     access = load_access(name)
@@ -286,7 +277,7 @@ def rehearse_command(
         else:
             make_console().print(f"no rehearsal is due before {next_time.isoformat(timespec='minutes')}")
         return
-    show_rehearsal(rehearse(backups, access.inventory.spec, backup, lambda event: tell_phase(console, event)), as_json)
+    show_rehearsal(rehearse(backups, access.inventory.spec, backup, console.print), as_json)
 
 
 def show_rehearsal(done: dict[str, Any], as_json: bool) -> None:
@@ -305,22 +296,15 @@ def not_due(backups: StackBackups, now: datetime) -> datetime | None:
     settings = backups.settings
     if settings.rehearsal is None:
         raise UsageError(f"stack {backups.stack} has no schedule for rehearsals; set backup.rehearsal, or leave --if-due out")
-    last = run_job(backups, "status").get("last_rehearsal")
-    due = rehearsal_due(settings.rehearsal, settings.zone, last["at"] if last else None, now)
+    due = rehearsal_due(settings.rehearsal, settings.zone, run_job(backups, protocol.LastRehearsal()), now)
     return due if due is not None and due > now else None
-
-
-def tell_phase(console: Console, event: dict[str, Any]) -> None:
-    if event.get("event") == "phase":
-        console.print(event["text"])
 
 
 @app.command("export-key")
 def export_key_command(context: typer.Context, stack: EarlyStackOption = None) -> None:
     """Write the repository's password and secrets to standard output, readable with a passphrase."""
     backups = backups_of(stack_of(context, stack))
-    done = run_job(backups, "export", passphrase=passphrase(twice=True))
-    sys.stdout.write(done["key"])
+    sys.stdout.write(run_job(backups, protocol.ExportKey(passphrase(twice=True))))
     make_console(stderr=True).print("keep this text and the passphrase in different places, away from this machine")
 
 
@@ -333,9 +317,9 @@ def import_key_command(
 ) -> None:
     """Import an exported key, so that this stack reads the repository of another machine."""
     backups = backups_of(stack_of(context, stack))
-    done = run_job(backups, "import", key=file.read_text(), passphrase=passphrase(twice=False), replace=replace)
+    origin = run_job(backups, protocol.ImportKey(file.read_text(), passphrase(twice=False), replace))
     make_console().print(
-        f"stack {backups.stack} has the key of the backups of stack {done['stack']} (repository {done['repository']})",
+        f"stack {backups.stack} has the key of the backups of stack {origin.stack} (repository {origin.repository})",
     )
 
 
@@ -350,31 +334,15 @@ def passphrase(twice: bool) -> str:
 
 
 @contextmanager
-def progress_on(console: Console) -> Iterator[Report]:
-    """Where a job reports to: a bar per shard on a terminal, else a line now and then."""
+def progress_bars(console: Console) -> Iterator[Watch | None]:
+    """A bar per shard on a terminal; None elsewhere."""
     columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
     with Progress(*columns, console=console, transient=True, disable=not console.is_terminal) as bars:
-        tasks: dict[int, Any] = {}
+        tasks: dict[str, TaskID] = {}
 
-        def report(event: dict[str, Any]) -> None:
-            kind, shard = event.get("event"), int(event.get("shard", 0))
-            if kind == "progress":
-                if shard not in tasks:
-                    tasks[shard] = bars.add_task(f"shard {shard}", total=event.get("of"))
-                bars.update(tasks[shard], completed=event["bytes"])
-                if not console.is_terminal:
-                    console.print(f"shard {shard}: {format_bytes(event['bytes'])}")
-            elif kind == "shard":
-                console.print(f"shard {shard}: {format_bytes(event['bytes'])} in {event['seconds']:.1f} s from {event['source']}")
-            elif kind == "verified":
-                console.print(f"shard {shard}: {format_bytes(event['bytes'])} are unchanged")
-            elif kind == "again":
-                console.print(f"{event['reason']}; the backup is repeated")
-            elif kind in ("not swept", "not unlocked"):
-                console.print(f"{kind}: {event['reason']}")
-            elif kind == "unlocked":
-                console.print(f"removed {plural(event['locks'], 'lock')} of a killed job")
-            elif kind == "swept":
-                console.print(f"removed {event['snapshots']} snapshots of interrupted runs")
+        def watch(transfer: Transfer) -> None:
+            if transfer.name not in tasks:
+                tasks[transfer.name] = bars.add_task(transfer.name, total=transfer.total)
+            bars.update(tasks[transfer.name], completed=transfer.bytes)
 
-        yield report
+        yield watch if console.is_terminal else None

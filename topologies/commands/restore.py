@@ -16,9 +16,9 @@ import time
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
 
-from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.job.protocol import Show
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.manifest import Manifest, gaps
 from topologies.backup.restore.by_files import FileRestoreResult
@@ -27,10 +27,10 @@ from topologies.backup.restore.digest_check import not_compared
 from topologies.backup.restore.into_running_stack import abandon, restore
 from topologies.backup.restore.rebuild_lost_nodes import rebuild
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
-from topologies.byte_sizes import format_bytes
+from topologies.backup.stack_backups import StackBackups
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.archive import restore as restore_moment
-from topologies.commands.backup import Report, backups_of
+from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data as copy_as_data
 from topologies.commands.replay import show as show_copy
 from topologies.data.copy.copy_snapshots import CopyResult
@@ -88,7 +88,7 @@ def main(
         target = load_access(to) if to else backups.access or load_access(stack)
         if shards is not None:
             require_shards(target.inventory, shards)
-        manifest = Manifest.model_validate(run_job(backups, "show", backup=backup, to_restore=True))
+        manifest = run_job(backups, Show(backup, to_restore=True))
         if rebuild_first:
             require_restorable(manifest, target.inventory)
             made = rebuild(target, manifest)
@@ -121,7 +121,7 @@ def _abandon(stack: str, as_json: bool) -> None:
 def _restore_into_running(
     backups: StackBackups, target: Access, manifest: Manifest, replace: bool, open_early: bool, shard: int | None, as_json: bool
 ) -> None:
-    done = restore(backups, target, manifest, replace, reporter(make_console(stderr=True)), open_early, shard)
+    done = restore(backups, target, manifest, replace, make_console(stderr=True).print, open_early, shard)
     if isinstance(done, CopyResult):
         if as_json:
             named = {"backup": manifest.id, "stack": target.inventory.stack}
@@ -152,7 +152,7 @@ def show(done: FileRestoreResult) -> None:
 
 def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: str, as_json: bool) -> None:
     began = time.monotonic()
-    manifest = Manifest.model_validate(run_job(backups, "show", backup=backup, to_restore=True))
+    manifest = run_job(backups, Show(backup, to_restore=True))
     if missing := gaps(manifest):
         raise CheckFailed("; ".join(missing) + ". Nothing was changed")
     path = bring_up(to, spec_of(manifest, backups, shards, to))
@@ -204,18 +204,3 @@ def _comparison_data(comparison: Comparison) -> dict[str, int]:
         "left_out_keys": comparison.left_out,
         "left_out_fields": comparison.left_out_fields,
     }
-
-
-def reporter(console: Console) -> Report:
-    """Prints the steps of a restore, one line each."""
-
-    def report(event: dict[str, Any]) -> None:
-        kind = event.get("event")
-        if kind == "phase":
-            console.print(event["text"])
-        elif kind == "progress":
-            console.print(f"{event['node']}: {format_bytes(event['bytes'])} of {format_bytes(event['of'])}")
-        elif kind == "fetched":
-            console.print(f"{event['node']}: {format_bytes(event['bytes'])} in {event['seconds']:.1f} s")
-
-    return report

@@ -77,6 +77,8 @@ class ContainerDescription:
     network: str = NO_NETWORK
     """The name of a network, DEFAULT_NETWORK, "container:NAME" or "host"."""
     address: str | None = None
+    aliases: Sequence[str] = ()
+    """Further DNS names in the network."""
     ports: Sequence[Port] = ()
     extra_hosts: Mapping[str, str] = field(default_factory=dict)
 
@@ -180,8 +182,9 @@ def api_config(description: ContainerDescription) -> dict[str, Any]:
         seconds = {"Interval": health.interval_seconds, "Timeout": health.timeout_seconds, "StartPeriod": health.start_seconds}
         nanoseconds = {name: value * 10**9 for name, value in seconds.items()}
         config["Healthcheck"] = {"Test": list(health.command), "Retries": health.retries, **nanoseconds}
-    if description.address:
-        endpoint = {"IPAMConfig": {"IPv4Address": description.address}}
+    if description.address or description.aliases:
+        fixed = {"IPv4Address": description.address} if description.address else None
+        endpoint = {"IPAMConfig": fixed, "Aliases": list(description.aliases)}
         config["NetworkingConfig"] = {"EndpointsConfig": {description.network: endpoint}}
     return config
 
@@ -237,6 +240,7 @@ def run_command(description: ContainerDescription, host: str = LOCAL_HOST) -> li
         "tmpfs": _pairs(_tmpfs(description), ":"),
         "volume": [_bind(mount) if mount.source else mount.target for mount in description.mounts],
         "publish": [f"{port.address}:{port.outside or ''}:{port.inside}" for port in description.ports],
+        "network-alias": description.aliases,
         "add-host": _pairs(description.extra_hosts, ":"),
         "ulimit": _pairs(description.ulimits),
         "sysctl": _pairs(description.sysctls),

@@ -6,9 +6,8 @@ from dataclasses import replace
 import pulumi
 import pulumi_docker as docker
 
-from topologies.backup.job.job_context import HOME, LOCAL
-from topologies.backup.job.resource_limits import MEMORY_MIB, RESTIC_TMP_MIB
-from topologies.backup.job.run_job import LABEL, archive_volume, home_volume, repository_mount
+from topologies.backup.docker_objects import HOME, LABEL, LOCAL, archive_volume, home_volume, repository_mount
+from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NODES
 from topologies.hosts.container import DEFAULT_NETWORK, ROOT, TEMPORARY, ContainerDescription, HealthCheck, Mount, Port
 from topologies.plan.config_files import CONFIG
@@ -95,7 +94,7 @@ def _description(plan: Plan, config_volume: str) -> ContainerDescription:
         address=None if is_apart else address(plan),
         ports=[Port(AGENT_METRICS_PORT, plan.agent_port)] if is_apart else (),
         memory_mib=MEMORY_MIB,
-        tmp_mib=RESTIC_TMP_MIB,
+        tmp_mib=512,  # restic assembles its packs there
         restart="unless-stopped",
         health=HealthCheck(HEALTH, interval_seconds=30, timeout_seconds=5, retries=2),
     )

@@ -4,8 +4,9 @@ import base64
 import json
 from collections.abc import Mapping
 
-from topologies.backup.job.run_job import StackBackups, agent_container
+from topologies.backup.docker_objects import agent_container
 from topologies.backup.point_in_time.file_server import PASSWORD
+from topologies.backup.stack_backups import StackBackups
 from topologies.hosts.container_code import bootstrap, pack
 from topologies.plan import outputs
 from topologies.plan.config_files import CONFIG
@@ -47,6 +48,6 @@ def agent_files(plan: Plan, passwords: Mapping[str, str], ca: str = "") -> dict[
     inventory = Inventory.model_validate(outputs.inventory(plan, "", plan.spec.engine.version, ca))
     backups = StackBackups(plan.stack, plan.spec.backup, Access(inventory=inventory, credentials=Credentials.of(dict(passwords))))
     return {
-        f"{FOLDER}/request.json": json.dumps(backups.request("agent", {}), sort_keys=True),
+        f"{FOLDER}/request.json": json.dumps(backups.setup().model_dump(mode="json"), sort_keys=True),
         f"{FOLDER}/code.b64": base64.b64encode(pack(AGENT)).decode(),
     }

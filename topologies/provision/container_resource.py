@@ -37,7 +37,9 @@ def container_resource(
             volume_name=named, host_path=path, container_path=target, read_only=not writable or None
         )
 
-    network = docker.ContainerNetworksAdvancedArgs(name=resolved(description.network), ipv4_address=description.address)
+    network = docker.ContainerNetworksAdvancedArgs(
+        name=resolved(description.network), ipv4_address=description.address, aliases=list(description.aliases) or None
+    )
     return docker.Container(
         name,
         name=description.name,

@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 import pulumi
 import pulumi_docker as docker
 
+from topologies.backup.docker_objects import LABEL
 from topologies.backup.job.resource_limits import MEMORY_MIB
-from topologies.backup.job.run_job import LABEL
 from topologies.backup.point_in_time.file_server import PORT
 from topologies.hosts.container import DEFAULT_NETWORK, ROOT, ContainerDescription, Mount, Port
 from topologies.plan.config_files import CONFIG

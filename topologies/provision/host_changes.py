@@ -5,7 +5,7 @@ import tempfile
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from topologies.backup.job.run_job import agent_container
+from topologies.backup.docker_objects import agent_container
 from topologies.converge.leaving_nodes import takes_no_part
 from topologies.converge.replication import holds_data
 from topologies.converge.restart_order import accepts_loss

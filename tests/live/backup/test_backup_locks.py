@@ -14,10 +14,12 @@ from tests.live.harness import Stack, engine, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import USER, RestServer, rest_server
 from tests.waiting import wait_until
-from topologies.backup.job.job_context import CA_FILE, HOME, LOCAL
-from topologies.backup.job.run_job import IMAGE, JOB_OCTETS, home_volume, repository_volume
+from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
+from topologies.backup.job.run_job import JOB_OCTETS
 from topologies.backup.job.shard_snapshots import SAMPLE_BYTES
+from topologies.backup.repository.home import CA_FILE
 from topologies.errors import ExitCode
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -60,8 +62,8 @@ def locks(stack: Stack, server: RestServer | None) -> list[str]:
     else:
         mounts.append(f"{repository_volume(stack.name)}:{LOCAL}")
     told: bytes = engine().containers.run(
-        IMAGE, ["list", "locks", "--no-lock", "--no-cache", "--quiet"], entrypoint="restic", network_mode="host", remove=True,
-        user="0:0", volumes=mounts, environment=environment,
+        CLIENT_IMAGE, ["list", "locks", "--no-lock", "--no-cache", "--quiet"], entrypoint="restic", remove=True,
+        network_mode="host", user="0:0", volumes=mounts, environment=environment,
     )  # fmt: skip
     return told.decode().split()
 

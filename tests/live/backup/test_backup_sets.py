@@ -10,9 +10,9 @@ from tests.live.backup.test_backup import listed, made
 from tests.live.harness import Stack, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.waiting import wait_until
-from topologies.backup.job.job_context import HOME, LOCAL
-from topologies.backup.job.run_job import IMAGE, home_volume, repository_volume
+from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
 from topologies.byte_sizes import MIB, write_bytes
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -42,7 +42,7 @@ def restic(stack: Stack, words: str) -> Any:
         repository_volume(stack.name): {"bind": LOCAL, "mode": "rw"},
     }
     return engine().containers.run(
-        IMAGE, ["-c", words], entrypoint="sh", detach=True, network_mode="none", volumes=volumes, user="0:0",
+        CLIENT_IMAGE, ["-c", words], entrypoint="sh", detach=True, network_mode="none", volumes=volumes, user="0:0",
         environment={"RESTIC_REPOSITORY": LOCAL, "RESTIC_PASSWORD_FILE": f"{HOME}/password", "HOME": "/tmp"},  # noqa: S108
     )  # fmt: skip
 

@@ -16,9 +16,9 @@ from tests.live.harness import LABEL, Stack, engine, run, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import rest_server, unused_place
 from tests.waiting import wait_until
-from topologies.backup.job.job_context import HOME, LOCAL
-from topologies.backup.job.run_job import IMAGE, home_volume, repository_volume
+from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
 from topologies.errors import ExitCode
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 from topologies.stack.inventory import Access
 
@@ -55,7 +55,19 @@ def test_a_repository_with_another_password_is_not_written_to(stack: Stack, acce
     stack.script("backup", "verify").ok().says("500 keys loaded")
     stack.script("backup", "secret", "password", text="quite another one").ok()
     volume = f"{home_volume(stack.name)}:{HOME}"
-    show = ["docker", "run", "--rm", "--user", "0", "--volume", volume, "--entrypoint", "cat", IMAGE, f"{HOME}/password.former-1"]
+    show = [
+        "docker",
+        "run",
+        "--rm",
+        "--user",
+        "0",
+        "--volume",
+        volume,
+        "--entrypoint",
+        "cat",
+        CLIENT_IMAGE,
+        f"{HOME}/password.former-1",
+    ]
     stack.script("backup", "secret", "password", text=run(show, stack.env).ok().output).ok()
     stack.script("backup", "verify", "--no-digest").ok()
     assert len(contents(access)) == 500
@@ -90,7 +102,7 @@ def test_two_restores_at_once_into_one_stack_leave_what_was_backed_up(stack: Sta
 def held(stack: Stack) -> Container:
     """Somebody who holds the lock of a stack's backups."""
     container: Container = engine().containers.run(
-        IMAGE, ["-c", f"flock {HOME}/lock -c 'echo held; sleep 300'"], entrypoint="sh", detach=True, network_mode="none",
+        CLIENT_IMAGE, ["-c", f"flock {HOME}/lock -c 'echo held; sleep 300'"], entrypoint="sh", detach=True, network_mode="none",
         volumes={home_volume(stack.name): {"bind": str(HOME), "mode": "rw"}}, name=f"redis-{stack.name}-backup-holder",
     )  # fmt: skip
     wait_until("the lock", lambda: "" if b"held" in container.logs() else "not held", 20)
@@ -145,7 +157,7 @@ def kept_mounted(volume: str) -> Iterator[Container]:
     """Memory for a volume loses what it holds when nobody has it mounted."""
     volumes = {volume: {"bind": LOCAL, "mode": "ro"}}
     holder: Container = engine().containers.run(
-        IMAGE, ["600"], entrypoint="sleep", init=True, detach=True, network_mode="none", volumes=volumes
+        CLIENT_IMAGE, ["600"], entrypoint="sleep", init=True, detach=True, network_mode="none", volumes=volumes
     )
     try:
         yield holder
@@ -270,7 +282,7 @@ def test_after_the_clock_went_back_the_next_backup_comes_by_schedule_and_counts_
         agent = stack.container("backup-agent")
 
         def prunes() -> int:
-            return int(agent.logs().count(b'"event": "pruned"'))
+            return int(agent.logs().count(b" pruned "))
 
         wait_until("a backup by the agent", lambda: "" if prunes() else "none", 180)
         known = prunes()

@@ -7,11 +7,13 @@ import redis
 
 from tests.live.harness import engine, throw_away_stack
 from tests.live.ledger import fill, lost
-from topologies.backup.job.run_job import StackBackups, home_volume, repository_volume, run_job
-from topologies.backup.repository.manifest import Manifest
+from topologies.backup.docker_objects import home_volume, repository_volume
+from topologies.backup.job.protocol import Show
+from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_copy import restore_by_copy
 from topologies.backup.restore.by_files import restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit
+from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import compare
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import UsageError
@@ -36,9 +38,9 @@ def test_a_cluster_becomes_a_standalone_server(tmp_path_factory: pytest.TempPath
             expected = digest_stack(source.access())
             source.script("backup", "create").ok()
             backups = StackBackups(source.name, BackupSettings(), source.access())
-            manifest = Manifest.model_validate(run_job(backups, "show", backup="latest"))
+            manifest = run_job(backups, Show("latest"))
             access = target.access()
-            said: list[dict[str, Any]] = []
+            said: list[str] = []
             mine = fill(access, "mine", 10)
             with pytest.raises(FilesDoNotFit):
                 restore_by_files(backups, access, manifest, replace=True)

@@ -3,6 +3,7 @@
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -10,8 +11,10 @@ import pytest
 from topologies.backup.agent import main as agent
 from topologies.backup.agent.retries import FIRST_RETRY, LONGEST_RETRY, retry_delay
 from topologies.backup.agent.tasks import AgentState, Task
-from topologies.backup.job.job_context import AGENT_STATE, BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import JobSetup
 from topologies.backup.repository import maintenance
+from topologies.backup.repository.home import AGENT_STATE, BackupHome
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.spec.fields.backup import BackupSettings
 
@@ -28,7 +31,7 @@ class Simulation:
         self.errors: dict[str, ToolkitError] = {}
         self.attempts: list[tuple[str, datetime]] = []
         self.time = NOON
-        monkeypatch.setattr(agent, "do_create", lambda _: self.attempt("create"))
+        monkeypatch.setattr(agent, "do_create", lambda *_: self.attempt("create"))
         monkeypatch.setattr(maintenance, "verify", lambda *_: self.attempt("verify"))
         monkeypatch.setattr(maintenance, "prune", lambda *_, **__: self.attempt("prune"))
 
@@ -36,13 +39,15 @@ class Simulation:
         self.attempts.append((step, self.time))
         if step in self.errors:
             raise self.errors[step]
-        return {"id": "20260701"} if step == "create" else []
+        return SimpleNamespace(id="20260701") if step == "create" else []
 
     @property
     def session(self) -> JobContext:
         """Made anew each time, as after a restart."""
         settings = BackupSettings(schedule=self.schedule).model_dump(mode="json")
-        return JobContext({"stack": "shop", "settings": settings}, BackupHome(self.folder), lambda _: None)
+        return JobContext(
+            JobSetup.model_validate({"stack": "shop", "settings": settings}), BackupHome(self.folder), lambda _: None
+        )
 
     def run(self, length: timedelta) -> Counter[str]:
         """How often each step was tried in this time."""
@@ -98,7 +103,7 @@ def test_a_repository_that_is_busy_is_tried_again_soon_and_no_failure(simulation
 
 
 def test_a_step_that_ended_the_agent_is_not_repeated_at_once(simulation: Simulation, monkeypatch: pytest.MonkeyPatch) -> None:
-    def die(_: JobContext) -> None:
+    def die(*_: object) -> None:
         raise SystemExit
 
     monkeypatch.setattr(agent, "do_create", die)

@@ -17,12 +17,14 @@ import pytest
 from pydantic import ValidationError
 
 from topologies.backup.job import create
-from topologies.backup.job.job_context import STATUS, BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import JobSetup
 from topologies.backup.job.resource_limits import RateLimit
 from topologies.backup.job.shard_snapshots import known_replica
 from topologies.backup.job.snapshot_stream import CHUNK_BYTES, LINE_BYTES, SnapshotStream, StreamBroken
 from topologies.backup.job.source_nodes import NodeReport, choose_sources, slots_served
 from topologies.backup.repository.catalogue import entries, find
+from topologies.backup.repository.home import STATUS, BackupHome
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, make_id, missing_snapshots, skew_seconds
 from topologies.backup.repository.restic import NoRepository, Repository, RepositoryEntry, parse_entry
 from topologies.byte_sizes import MIB
@@ -142,7 +144,7 @@ def test_slots_that_servers_move_by_themselves_are_noticed(lease: str | Refused 
 
 
 def test_a_backup_that_is_known_to_be_damaged_is_not_restored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    job = JobContext({"stack": "shop", "settings": {}}, BackupHome(tmp_path), lambda _: None)
+    job = JobContext(JobSetup.model_validate({"stack": "shop", "settings": {}}), BackupHome(tmp_path), lambda _: None)
     refuted = entries([*CATALOGUE, snapshot(9, "20260101", "verification", state="failed")], "shop")[0]
     monkeypatch.setattr(job, "find", lambda _: refuted)
     monkeypatch.setattr(job, "damage", lambda entry: "its last verification failed" if entry.is_refuted else "")
@@ -225,11 +227,11 @@ def test_names_of_backups_sort_by_time() -> None:
 
 def test_names_sort_in_the_order_of_making_also_when_the_clock_goes_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     home, clock = BackupHome(tmp_path), iter((86400.0, 3600.0, 3600.0, 90000.0))
-    monkeypatch.setattr("topologies.backup.job.job_context.time.time", lambda: next(clock))
+    monkeypatch.setattr("topologies.backup.repository.home.time.time", lambda: next(clock))
     made = [home.next_id() for _ in range(4)]
     assert made == ["19700102T000000.000Z", "19700102T000000.001Z", "19700102T000000.002Z", "19700102T010000.000Z"]
     home.write(STATUS, '{"last_success": {"id": "19700102T000000.999Z"}}')  # as an earlier release noted it
-    monkeypatch.setattr("topologies.backup.job.job_context.time.time", lambda: 0.0)
+    monkeypatch.setattr("topologies.backup.repository.home.time.time", lambda: 0.0)
     assert home.next_id() == "19700102T000001.000Z"
 
 
@@ -461,7 +463,7 @@ def test_whoever_reads_a_repository_elsewhere_does_not_wait_for_a_quarter_of_an_
     tmp_path: Path,
 ) -> None:
     settings = BackupSettings(repository="rest:http://127.0.0.1:1/").model_dump(mode="json")
-    session = JobContext({"stack": "shop", "settings": settings}, BackupHome(tmp_path), lambda _: None)
+    session = JobContext(JobSetup.model_validate({"stack": "shop", "settings": settings}), BackupHome(tmp_path), lambda _: None)
     with session.home.ensured_password():
         pass
     with pytest.raises(Unreachable, match="did not answer within"):
@@ -514,10 +516,10 @@ def test_a_source_that_stops_in_the_middle_costs_one_more_attempt_once_all_shard
     def run(*expected: Any) -> Manifest:
         outcomes[:] = expected
         events.clear()
-        return create.create_with_retry(unused, unused, {}, unused, lambda: "id", events.append)
+        return create.create_with_retry(unused, unused, unused, lambda: "id", events.append, unused)
 
     assert run(StreamBroken("node-2 closed the connection"), made) is made
-    assert events == ["attempt", {"event": "again", "reason": "node-2 closed the connection"}, "waited", "attempt"]
+    assert events == ["attempt", "node-2 closed the connection; the backup is repeated", "waited", "attempt"]
     with pytest.raises(StreamBroken, match="two"):
         run(StreamBroken("one"), StreamBroken("two"))
     with pytest.raises(Unreachable, match="the repository is away"):

@@ -2,14 +2,15 @@
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import BackupCheck, Check, JobSetup
 from topologies.backup.point_in_time.segments import ArchiveIndex
 from topologies.backup.repository import maintenance
 from topologies.backup.repository.catalogue import BackupEntry
+from topologies.backup.repository.home import BackupHome
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 
 
@@ -41,15 +42,15 @@ def ask(
     seconds: list[tuple[int, int]],
     read_data: bool = False,
     backed_up: bool = True,
-) -> dict[str, Any]:
+) -> BackupCheck:
     told = {"stack": "shop", "settings": {"point_in_time": True}, "stack_owner": "ours"}
-    session = JobContext(told, BackupHome(tmp_path), lambda _: None)
+    session = JobContext(JobSetup.model_validate(told), BackupHome(tmp_path), lambda _: None)
     monkeypatch.setattr(session, "entries", list if backed_up else _no_repository)
     monkeypatch.setattr(session.repository, "run", lambda *_: "")
     monkeypatch.setattr(maintenance, "archive_repository", lambda _: archive)
     monkeypatch.setattr("topologies.backup.repository.maintenance.ArchiveRepository.load", lambda _: ArchiveIndex())
     monkeypatch.setattr(maintenance, "restorable", lambda _: seconds)
-    found = {one["name"]: one for one in maintenance.check(session, read_data)}
+    found = {one.name: one for one in maintenance.check(session, Check(read_data))}
     assert list(found) == ["repository", "archive", *(("integrity", "whole", "newest", "verified", "key") if backed_up else ())]
     return found["archive"]
 
@@ -59,32 +60,34 @@ def test_an_archive_is_looked_through_without_keeping_its_agent_waiting(
 ) -> None:  # fmt: skip
     archive = Archive(None)
     found = ask(tmp_path, monkeypatch, archive, [(0, 10), (60, 120)], read_data=True)
-    assert found["ok"] and "every second from 1970-01-01T00:01:00+00:00 to 1970-01-01T00:02:00+00:00" in found["text"]
+    assert found.ok and "every second from 1970-01-01T00:01:00+00:00 to 1970-01-01T00:02:00+00:00" in found.text
     assert archive.asked == [("check", "--read-data", "--no-lock")]
 
 
 def test_what_is_forgotten_meanwhile_is_no_damage_and_what_stays_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     gone = CheckFailed("a pack is missing")
-    assert ask(tmp_path, monkeypatch, Archive(gone, None), [(60, 120)])["ok"]
+    assert ask(tmp_path, monkeypatch, Archive(gone, None), [(60, 120)]).ok
     found = ask(tmp_path, monkeypatch, Archive(gone, CheckFailed("that pack is missing")), [(60, 120)])
-    assert (found["ok"], found["text"]) == (False, "that pack is missing")
+    assert (found.ok, found.text) == (False, "that pack is missing")
 
 
 def test_an_archive_that_is_not_there_or_empty_or_silent_is_not_answered_well(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:  # fmt: skip
-    assert "no repository yet" in ask(tmp_path, monkeypatch, Archive(there=False), [])["text"]
-    assert "no second" in ask(tmp_path, monkeypatch, Archive(None), [])["text"]
+    assert "no repository yet" in ask(tmp_path, monkeypatch, Archive(there=False), []).text
+    assert "no second" in ask(tmp_path, monkeypatch, Archive(None), []).text
     silent = Archive(Unreachable("it did not answer"))
-    assert ask(tmp_path, monkeypatch, silent, [(60, 120)])["text"] == "it did not answer"
+    assert ask(tmp_path, monkeypatch, silent, [(60, 120)]).text == "it did not answer"
 
 
 def test_an_archive_is_looked_at_before_the_first_backup_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert ask(tmp_path, monkeypatch, Archive(None), [(60, 120)], backed_up=False)["ok"]
+    assert ask(tmp_path, monkeypatch, Archive(None), [(60, 120)], backed_up=False).ok
 
 
 @pytest.mark.parametrize(("age", "ok"), [(timedelta(hours=1), True), (timedelta(hours=-1), False)])
 def test_a_backup_that_is_dated_later_than_now_is_no_proof_of_a_fresh_one(age: timedelta, ok: bool, tmp_path: Path) -> None:
     made = BackupEntry("20260630T120000.000Z", "shop", "complete", datetime.now(UTC) - age, "manifest", ())
-    found = maintenance._newest(JobContext({"stack": "shop", "settings": {}}, BackupHome(tmp_path), lambda _: None), [made])
+    found = maintenance._newest(
+        JobContext(JobSetup.model_validate({"stack": "shop", "settings": {}}), BackupHome(tmp_path), lambda _: None), [made]
+    )
     assert (found.ok, "the clock went back" in found.text) == (ok, not ok)

@@ -3,8 +3,6 @@
 import contextlib
 import os
 import shutil
-import subprocess
-import sys
 from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,53 +11,15 @@ from typing import cast
 import pytest
 
 from topologies.backup.job import main as container_job
-from topologies.backup.job import run_job, shard_snapshots
-from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job import shard_snapshots
+from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.main import interrupted_snapshots
-from topologies.backup.job.run_job import _converse
+from topologies.backup.job.protocol import Create
 from topologies.backup.repository.catalogue import BackupEntry
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.restic import Repository
-from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.errors import ToolkitError, Unreachable
 from topologies.spec.fields.backup import BackupSettings
-
-JOB = """
-import sys
-sys.stdin.readline(); sys.stdin.readline()
-print('{"event": "halfway"}', flush=True)
-print('{"event": "result", "value": "%s"}' % sys.stdin.readline().strip(), flush=True)
-"""
-
-
-def talk(between: object) -> object:
-    with subprocess.Popen(
-        [sys.executable, "-c", JOB], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE
-    ) as process:
-        return _converse(process, {"do": "exchange"}, lambda _: None, between)  # type: ignore[arg-type]
-
-
-def test_a_job_that_is_halfway_goes_on_when_what_comes_between_is_done() -> None:
-    done: list[str] = []
-    assert talk(lambda: done.append("stopped")) == "go on"
-    assert done == ["stopped"]
-
-
-def test_a_job_gets_no_word_when_what_comes_between_fails() -> None:
-    def fail() -> None:
-        raise CheckFailed("a node does not stop")
-
-    with pytest.raises(CheckFailed, match="does not stop"):
-        talk(fail)
-
-
-def test_a_job_that_hangs_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    """On a busy machine, a backup stood still for ever after Docker had lost its container."""
-    monkeypatch.setattr(run_job, "SILENCE_SECONDS", 0.5)
-    pipe = subprocess.PIPE
-    with (
-        subprocess.Popen(["sleep", "60"], stdin=pipe, stdout=pipe, stderr=pipe) as job,
-        pytest.raises(Unreachable, match="has not answered"),
-    ):
-        _converse(job, {"do": "list"}, lambda _: None, lambda: None)
 
 
 def test_a_snapshot_is_compressed_unless_its_beginning_shows_that_it_gives_nothing() -> None:
@@ -97,7 +57,7 @@ def test_debris_is_looked_for_unless_the_last_run_ended_well(tmp_path: Path, mon
         return outcome
 
     session = SimpleNamespace(
-        access=lambda: None, home=BackupHome(tmp_path), report=lambda _: None, request={}, settings=BackupSettings(),
+        access=lambda: None, home=BackupHome(tmp_path), report=lambda _: None, watch=None, settings=BackupSettings(),
         repository=SimpleNamespace(may_be_locked=lambda: False), own_entries=look,
     )  # fmt: skip
     monkeypatch.setattr(container_job, "leave_processors_to_servers", lambda: None)
@@ -108,7 +68,7 @@ def test_debris_is_looked_for_unless_the_last_run_ended_well(tmp_path: Path, mon
         outcomes.append(outcome)
         before = len(looked)
         with contextlib.suppress(ToolkitError):
-            container_job.do_create(cast(JobContext, session))
+            container_job.do_create(cast(JobContext, session), Create())
         return len(looked) - before
 
     assert run(good) == 1, "a new home may belong to an old repository"
@@ -152,10 +112,10 @@ def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, 
 
     def create(repository: str) -> None:
         job = SimpleNamespace(
-            access=lambda: None, home=home, report=lambda _: None, request={}, own_entries=list, stack="shop",
+            access=lambda: None, home=home, report=lambda _: None, watch=None, own_entries=list, stack="shop",
             settings=BackupSettings(repository=repository), repository=SimpleNamespace(init=lambda: done.append(repository)),
         )  # fmt: skip
-        container_job.do_create(cast(JobContext, job))
+        container_job.do_create(cast(JobContext, job), Create())
 
     monkeypatch.setattr(container_job, "leave_processors_to_servers", lambda: None)
     monkeypatch.setattr(container_job, "ensure_password", lambda _: False)

@@ -10,9 +10,11 @@ import pytest
 
 from tests.unit.backup.test_backup_parts import manifest, record
 from topologies.backup.job import main as container_job
-from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import Check, JobSetup, ListBackups, Prune, Verify
 from topologies.backup.repository import maintenance
 from topologies.backup.repository.catalogue import MANIFEST_FILE, BackupEntry, shard_file
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.maintenance import entries_to_remove, prune, verify
 from topologies.backup.repository.restic import Repository, RepositoryEntry
 from topologies.errors import CheckFailed, Unreachable
@@ -80,27 +82,29 @@ def disk() -> Disk:
 def session(disk: Disk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> JobContext:
     monkeypatch.setattr(maintenance, "remove_abandoned_locks", lambda _: None)
     retention = {"last": 1, "daily": 0, "weekly": 0, "monthly": 0}
-    made = JobContext({"stack": "shop", "settings": {"retention": retention}}, BackupHome(tmp_path), lambda _: None)
+    made = JobContext(
+        JobSetup.model_validate({"stack": "shop", "settings": {"retention": retention}}), BackupHome(tmp_path), lambda _: None
+    )
     made.home.store_secret("password", "the password")
     made.repository = Fake(disk)
     return made
 
 
 def states(session: JobContext) -> dict[str, str]:
-    return {row["id"]: row["state"] for row in container_job.do_list(session)}
+    return {row.id: row.state for row in container_job.do_list(session, ListBackups())}
 
 
 @pytest.mark.parametrize("rotten", ["s-20260101", "m-20260101"], ids=["a shard", "the manifest"])
 def test_what_only_the_copies_on_this_machine_still_have_is_no_backup(session: JobContext, disk: Disk, rotten: str) -> None:
     disk.backup("20260101")
-    assert verify(session, "latest")["bytes"] == len(DATA)
+    assert verify(session, Verify("latest")).bytes == len(DATA)
     assert states(session) == {"20260101": "complete"}
     disk.rotten = {rotten}
     with pytest.raises(CheckFailed, match="backup 20260101 is damaged"):
-        verify(session, "latest")
+        verify(session, Verify("latest"))
     assert states(session) == {"20260101": "damaged"}
     disk.rotten = set()
-    verify(session, "latest")
+    verify(session, Verify("latest"))
     assert states(session) == {"20260101": "complete"}
 
 
@@ -119,20 +123,20 @@ def test_a_repository_that_goes_away_damages_nothing(session: JobContext, disk: 
 
     monkeypatch.setattr(session.repository, "read", away)
     with pytest.raises(Unreachable):
-        prune(session, dry_run=False)
+        prune(session, Prune(dry_run=False))
 
 
 def test_a_damaged_backup_does_not_push_a_good_one_out(session: JobContext, disk: Disk) -> None:
     disk.backup("20260101")
-    verify(session, "latest")
+    verify(session, Verify("latest"))
     disk.backup("20260102")
     del disk.files["s-20260102"], disk.tags["s-20260102"]
-    judged = {one["id"]: one["keep"] for one in prune(session, dry_run=False)}
+    judged = {one.id: one.keep for one in prune(session, Prune(dry_run=False))}
     assert judged == {"20260101": True, "20260102": True}
     assert disk.asked == []
-    found = {one["name"]: one for one in maintenance.check(session, read_data=False)}
-    assert not found["whole"]["ok"] and "20260102 is damaged: shard 1 of 1 is missing" in found["whole"]["text"]
-    assert found["newest"]["text"].startswith("20260101 is")
+    found = {one.name: one for one in maintenance.check(session, Check(read_data=False))}
+    assert not found["whole"].ok and "20260102 is damaged: shard 1 of 1 is missing" in found["whole"].text
+    assert found["newest"].text.startswith("20260101 is")
 
 
 def test_manifests_are_taken_away_before_what_they_name() -> None:
@@ -146,11 +150,11 @@ def test_what_a_run_has_left_that_did_not_end_well_is_given_back_by_a_prune_that
     session: JobContext, disk: Disk
 ) -> None:
     disk.backup("20260101")
-    prune(session, dry_run=False)
+    prune(session, Prune(dry_run=False))
     session.home.note(begun=True)
-    prune(session, dry_run=True)
+    prune(session, Prune(dry_run=True))
     assert disk.asked == []
-    prune(session, dry_run=False)
+    prune(session, Prune(dry_run=False))
     assert disk.asked == [("prune",)]
 
 

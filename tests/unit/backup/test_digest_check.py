@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, inventory, manifest, record
-from topologies.backup.job.run_job import StackBackups
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore import digest_check
 from topologies.backup.restore.digest_check import compare_with_stack, verify_digest
+from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import NEVER, Digest, Part
 from topologies.data.scratch_content import FilesOnVolume
 from topologies.data.stack_digest import StackDigest
@@ -39,7 +39,7 @@ def jobs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[dict[str, Any]
     """What was noted in the catalogue; every shard has one key, whose hash is the shard's number."""
     noted: list[dict[str, Any]] = []
     monkeypatch.setattr(lock, "lock_folder", lambda: tmp_path)
-    monkeypatch.setattr(digest_check, "run_job", lambda _place, do, **told: noted.append({"do": do, **told}))
+    monkeypatch.setattr(digest_check, "run_job", lambda _backups, request: noted.append(vars(request)))
     monkeypatch.setattr(digest_check, "extracted", contents)
     read_as(monkeypatch, lambda shard, boundaries: digest(1, shard, boundaries))
     return noted
@@ -59,7 +59,7 @@ def known(found: Digest, **shards: Digest) -> Manifest:
 def test_the_digest_of_all_shards_is_noted_the_first_time(jobs: list[dict[str, Any]]) -> None:
     found = verify_digest(BACKUPS, SHOP, WHOLE, lambda _: None)
     assert (found.all.keys, found.all.total) == (3, 6)
-    assert [(one["do"], one["kind"], one["state"], one["content"]["keys"]) for one in jobs] == [("record", "digest", "passed", 3)]
+    assert [(one["kind"], one["state"], one["content"]["keys"]) for one in jobs] == [("digest", "passed", 3)]
     assert {name: one["keys"] for name, one in jobs[0]["content"]["shards"].items()} == {"1": 1, "2": 1, "3": 1}
 
 

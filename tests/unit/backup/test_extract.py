@@ -5,13 +5,13 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 from docker.errors import APIError, DockerException
 
 from topologies.backup.job import main as container_job
-from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import Extract, WantedFile
 from topologies.backup.restore import extract
 from topologies.backup.restore.extract import PURPOSE, temporary_volume
 from topologies.errors import CheckFailed, Unreachable
@@ -84,10 +84,10 @@ def test_a_volume_goes_at_the_end_with_those_of_killed_runs_and_none_of_others(e
 
 
 def test_a_volume_that_cannot_be_removed_is_named(engine: Engine) -> None:
-    events: list[dict[str, Any]] = []
+    events: list[str] = []
     with temporary_volume("shop", events.append) as name:
         engine.in_use.add(name)
-    assert f"volume {name} may still hold data in the clear" in events[0]["text"]
+    assert f"volume {name} may still hold data in the clear" in events[0]
 
 
 def test_without_an_engine_nothing_begins(engine: Engine) -> None:
@@ -106,17 +106,14 @@ def test_a_snapshot_is_written_and_compared_with_what_was_stored(
     monkeypatch.setattr(container_job, "FILES", tmp_path)
     monkeypatch.setattr(os, "chown", lambda *_: None)
     sha256 = "0" * 64 if damaged else hashlib.sha256(b"REDIS0011").hexdigest()
-    wanted = {"snapshot": "abcdef0123", "file": "shard-1.rdb", "bytes": 9, "sha256": sha256, "folder": "1"}
-    session: Any = SimpleNamespace(
-        request={"files": [wanted]}, require_repository=lambda: None, repository=SimpleNamespace(read=read)
-    )
+    wanted = WantedFile("1", "abcdef0123", "shard-1.rdb", 9, sha256)
+    session: Any = SimpleNamespace(require_repository=lambda: None, repository=SimpleNamespace(read=read))
     if damaged:
         with pytest.raises(CheckFailed, match=r"shard-1.rdb of snapshot abcdef01 is not what was stored"):
-            container_job.do_extract(cast(JobContext, session))
+            container_job.do_extract(session, Extract([wanted]))
         return
-    container_job.do_extract(cast(JobContext, session))
+    container_job.do_extract(session, Extract([wanted]))
     assert (tmp_path / "1" / "dump.rdb").read_bytes() == b"REDIS0011"
-    session.request["files"] = [{**wanted, "bytes": 1 << 60, "folder": "2"}]
     with pytest.raises(Unreachable, match="has too little disk"):
-        container_job.do_extract(cast(JobContext, session))
+        container_job.do_extract(session, Extract([WantedFile("2", "abcdef0123", "shard-2.rdb", 1 << 60, sha256)]))
     assert not (tmp_path / "2").exists(), "the servers need the rest of the disk"

@@ -1,13 +1,14 @@
 """What the backup agent tells Prometheus."""
 
-import json
 from datetime import UTC, datetime
 from pathlib import Path
 
 from topologies.backup.agent.metrics import current_metrics, metrics
 from topologies.backup.agent.tasks import AgentState, Task
-from topologies.backup.job.job_context import BackupHome, JobContext
-from topologies.backup.job.run_job import StackBackups
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import JobSetup
+from topologies.backup.repository.home import BackupHome
+from topologies.backup.stack_backups import StackBackups
 from topologies.spec.fields.backup import BackupSettings
 
 NEXT = datetime(2026, 7, 1, 3, tzinfo=UTC)
@@ -25,7 +26,7 @@ def test_times_and_problems_are_numbers() -> None:
 
 
 def test_a_failure_that_was_noted_is_a_problem(tmp_path: Path) -> None:
-    request = StackBackups("shop", BackupSettings(schedule="0 3 * * *")).request("agent", {})
-    job = JobContext(json.loads(json.dumps(request)), BackupHome(tmp_path), lambda _: None)
+    request = StackBackups("shop", BackupSettings(schedule="0 3 * * *")).setup()
+    job = JobContext(JobSetup.model_validate_json(request.model_dump_json()), BackupHome(tmp_path), lambda _: None)
     job.home.note(last_failure={"at": 1.0, "reason": "the disk is full"})
     assert "redis_backup_problems 1\n" in current_metrics(job)

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import inventory, manifest, record
-from topologies.backup.job.run_job import StackBackups
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore import shard_count as module
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
+from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, InvalidInput, UsageError
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import Spec

@@ -5,9 +5,10 @@ from pathlib import Path
 import pytest
 from pydantic import ValidationError
 
-from topologies.backup.job.job_context import BackupHome, JobContext
-from topologies.backup.job.run_job import StackBackups
+from topologies.backup.job.job_context import JobContext
 from topologies.backup.point_in_time.archiver import archive_repository
+from topologies.backup.repository.home import BackupHome
+from topologies.backup.stack_backups import StackBackups
 from topologies.spec.checks import check
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import Spec
@@ -31,7 +32,7 @@ def test_a_job_checks_the_server_with_the_certificates_of_the_file_that_the_spec
     file = tmp_path / "our-ca.pem"
     file.write_text(CERTIFICATE)
     settings = BackupSettings(repository=PLACE, ca=str(file))
-    request = StackBackups("shop", settings).request("list", {})
+    request = StackBackups("shop", settings).setup()
     file.unlink()  # a container has no file of this machine
     session = JobContext(request, BackupHome(tmp_path / "home"), lambda _: None)
     for repository in (session.repository, session.repository.without_cache(), archive_repository(session)):

@@ -10,8 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import JobSetup
 from topologies.backup.repository import stale_locks
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.stale_locks import ended, job_is_alive, remove_abandoned_locks
 from topologies.paths import PROJECT_FOLDER
 
@@ -20,7 +22,7 @@ HOLDER = """
 import sys
 from pathlib import Path
 from topologies.backup.repository.stale_locks import job_is_alive
-from topologies.backup.job.job_context import BackupHome
+from topologies.backup.repository.home import BackupHome
 with job_is_alive(BackupHome(Path(sys.argv[1])), sys.argv[2]):
     print("held", flush=True)
     sys.stdin.read()
@@ -66,7 +68,7 @@ def found(tmp_path: Path) -> Locks:
 
 @pytest.fixture
 def session(home: BackupHome, found: Locks, monkeypatch: pytest.MonkeyPatch) -> JobContext:
-    session = JobContext({"stack": "shop", "settings": {}}, home, lambda _: None)
+    session = JobContext(JobSetup.model_validate({"stack": "shop", "settings": {}}), home, lambda _: None)
     session.repository.location = str(found.folder.parent)
     monkeypatch.setattr(session.repository, "run", found.run)
     return session
@@ -98,7 +100,7 @@ def test_the_lock_of_a_job_that_was_killed_is_taken_away_and_its_host_forgotten(
     remove_abandoned_locks(session)
     assert (found.names, found.unlocked, ended(home)) == ([], 0, set())
     remove_abandoned_locks(session)
-    assert told == [{"event": "unlocked", "locks": 1}]
+    assert told == ["removed 1 lock of a killed job"]
 
 
 def test_locks_of_jobs_that_live_and_of_anybody_else_stay_and_restic_is_asked_about_them(

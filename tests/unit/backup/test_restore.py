@@ -14,8 +14,9 @@ from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, inventory, manife
 from tests.unit.observations import formed, grouped, identifier, silent, with_line
 from tests.unit.observations import observed as live
 from topologies.backup.job import main as container_job
-from topologies.backup.job.job_context import BackupHome, JobContext
-from topologies.backup.job.run_job import StackBackups
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import Exchange, JobSetup
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.restic import Repository
 from topologies.backup.restore import by_files as restore_module
@@ -24,6 +25,7 @@ from topologies.backup.restore import prepare_nodes
 from topologies.backup.restore.by_files import _choose_files, _require_unchanged, not_serving, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, assign_files, engine_problem, require_capacity, require_no_data
 from topologies.backup.restore.exchange_files import WantedFile, fetch, swap
+from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, HoldsData, Unreachable, UsageError
 from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.servers.capacity import Capacity
@@ -185,7 +187,7 @@ def volumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def bring(volumes: Path, stored: bytes, promised: bytes, aof: bool = True) -> None:
     wanted = [WantedFile("one", "snap", "shard-1.rdb", len(promised), hashlib.sha256(promised).hexdigest())]
     repository = cast(Repository, Stored({"shard-1.rdb": stored}))
-    fetch(repository, wanted, aof, lambda _: None, volumes)
+    fetch(repository, wanted, aof, lambda _: None, lambda _: None, volumes)
     swap(["one"], ["two"], "20260101", volumes)
 
 
@@ -266,22 +268,12 @@ def test_what_is_fetched_and_not_wanted_any_more_is_removed(volumes: Path, monke
     monkeypatch.setattr(container_job, "_CONFIRMED", Interrupted())
     monkeypatch.setattr(fetch_module.fetch, "__defaults__", (volumes,))
     monkeypatch.setattr(fetch_module.discard, "__defaults__", (volumes,))
-    wanted = {
-        "node": "one",
-        "snapshot": "snap",
-        "file": "shard-1.rdb",
-        "bytes": len(data),
-        "sha256": hashlib.sha256(data).hexdigest(),
-    }
-    session = JobContext(
-        {"stack": "shop", "settings": {}, "wanted": [wanted], "aof": True, "mark": "20260101"},
-        BackupHome(volumes / "home"),
-        lambda _: None,
-    )
+    wanted = WantedFile("one", "snap", "shard-1.rdb", len(data), hashlib.sha256(data).hexdigest())
+    session = JobContext(JobSetup(stack="shop", settings=BackupSettings()), BackupHome(volumes / "home"), lambda _: None)
     session.home.store_secret("password", "the password")
     session.repository = cast(Repository, Stored({"shard-1.rdb": data}))
     with pytest.raises(KeyboardInterrupt):
-        container_job.do_exchange(session)
+        container_job.do_exchange(session, Exchange("20260101", [wanted], [], aof=True))
     assert not list(volumes.glob("*/restore.part"))
     assert (volumes / "one" / "dump.rdb").read_text() == "old"
 
@@ -316,7 +308,7 @@ def test_what_applications_wrote_while_the_files_came_is_not_replaced_unless_it_
     monkeypatch.setattr(restore_module, "_read_capacities", lambda *_: {state.name: ROOMY})
     monkeypatch.setattr(restore_module, "close_for_backup", lambda *arguments: arguments[-1]())
     monkeypatch.setattr(restore_module, "observe", lambda _: holding(3))
-    monkeypatch.setattr(restore_module, "run_job", lambda _place, _do, _report, between, **_: between())
+    monkeypatch.setattr(restore_module, "run_job", lambda *_, on_prepared, **__: on_prepared())
     access = Access(inventory=shop, credentials=Credentials.of({}))
     one = manifest((record(1),), topology="standalone", shard_count=1)
     with pytest.raises(CheckFailed, match="holds 3 keys"):

@@ -42,10 +42,11 @@ def test_nodes_on_one_disk_need_room_for_all_their_files(
 ) -> None:
     free(monkeypatch, 2_100_000)
     with pytest.raises(Unreachable, match=r"node-1, node-2: 2 MB of room are needed .* nothing was replaced"):
-        fetch(repository, WANTED, True, lambda _: None, targets)
+        fetch(repository, WANTED, True, lambda _: None, lambda _: None, targets)
     assert [list((targets / node).iterdir()) for node in NODES] == [[], []]
     free(monkeypatch, 2_300_000)
-    assert set(fetch(repository, WANTED, True, lambda _: None, targets)) == set(NODES)
+    fetch(repository, WANTED, True, lambda _: None, lambda _: None, targets)
+    assert {folder.parent.name for folder in targets.glob("*/restore.part")} == set(NODES)
 
 
 def test_a_disk_that_is_filled_meanwhile_is_named_and_nothing_is_left(
@@ -57,5 +58,5 @@ def test_a_disk_that_is_filled_meanwhile_is_named_and_nothing_is_left(
 
     monkeypatch.setattr(repository, "read", full)
     with pytest.raises(Unreachable, match="cannot be written: No space left on device; nothing was replaced"):
-        fetch(repository, WANTED, True, lambda _: None, targets)
+        fetch(repository, WANTED, True, lambda _: None, lambda _: None, targets)
     assert not any((targets / node / NEW_FILES).exists() for node in NODES)

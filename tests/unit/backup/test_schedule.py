@@ -11,8 +11,9 @@ import pytest
 from topologies.backup.agent.health import judge
 from topologies.backup.agent.schedule import is_due, next_after, rehearsal_due, served_until
 from topologies.backup.agent.tasks import AgentState, Task
-from topologies.backup.job.job_context import BackupHome, JobContext
-from topologies.backup.job.run_job import StackBackups
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.repository.home import BackupHome
+from topologies.backup.stack_backups import StackBackups
 from topologies.commands import backup as backup_script
 from topologies.errors import UsageError
 from topologies.spec.fields.backup import BackupSettings
@@ -43,7 +44,7 @@ def test_a_first_start_and_a_clock_that_went_back_begin_now() -> None:
 
 
 def test_a_container_without_that_time_zone_follows_the_schedule(tmp_path: Path) -> None:
-    request = StackBackups("shop", BackupSettings(schedule=DAILY, time_zone="Europe/Berlin")).request("agent", {})
+    request = StackBackups("shop", BackupSettings(schedule=DAILY, time_zone="Europe/Berlin")).setup()
     zoneinfo.reset_tzpath(())
     zoneinfo.ZoneInfo.clear_cache()
     try:
@@ -154,11 +155,10 @@ def test_a_key_that_was_never_exported_is_reminded_of() -> None:
 
 
 def test_a_rehearsal_runs_only_when_it_is_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    noted: dict[str, Any] = {}
-    monkeypatch.setattr(backup_script, "run_job", lambda _place, _what: noted)
+    monkeypatch.setattr(backup_script, "run_job", lambda *_: None)
     backups = StackBackups("shop", BackupSettings(schedule=DAILY, rehearsal=WEEKLY))
     assert backup_script.not_due(backups, NOON) is None
-    noted["last_rehearsal"] = {"at": NOON.timestamp() - 3600, "state": "failed"}
+    monkeypatch.setattr(backup_script, "run_job", lambda *_: NOON.timestamp() - 3600)
     assert backup_script.not_due(backups, NOON) == datetime(2026, 7, 6, 4, tzinfo=UTC)
     assert backup_script.not_due(backups, NOON + timedelta(days=7)) is None
     with pytest.raises(UsageError, match=r"set backup\.rehearsal"):

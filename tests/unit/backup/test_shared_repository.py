@@ -6,12 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from topologies.backup.job.job_context import BackupHome, JobContext
-from topologies.backup.job.run_job import StackBackups
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import ExportKey, ImportKey, Prune
 from topologies.backup.repository import maintenance
 from topologies.backup.repository.catalogue import BackupEntry, entries, tags_of
 from topologies.backup.repository.exported_key import export_key, import_key
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.restic import RepositoryEntry
+from topologies.backup.stack_backups import StackBackups
 from topologies.commands import backup as command
 from topologies.errors import InvalidInput, Unreachable
 from topologies.spec.fields.backup import BackupSettings
@@ -33,7 +35,7 @@ KNOWN = [made(day, owner) for day in DAYS for owner in ("ours", "theirs")] + [ma
 
 def job(folder: Path, monkeypatch: pytest.MonkeyPatch, backups: StackBackups | None = None) -> JobContext:
     """A job of a stack that is not up."""
-    request = (backups or StackBackups("shop", SETTINGS, configured_owner="ours")).request("prune", {})
+    request = (backups or StackBackups("shop", SETTINGS, configured_owner="ours")).setup()
     folder.mkdir(exist_ok=True)
     found = JobContext(request, BackupHome(folder), lambda _: None)
     monkeypatch.setattr(found, "entries", lambda: list(KNOWN))
@@ -44,7 +46,7 @@ def job(folder: Path, monkeypatch: pytest.MonkeyPatch, backups: StackBackups | N
 def test_pruning_leaves_the_backups_of_another_machine_alone_also_one_that_is_being_made(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    judged = {one["id"]: one["keep"] for one in maintenance.prune(job(tmp_path, monkeypatch), dry_run=True)}
+    judged = {one.id: one.keep for one in maintenance.prune(job(tmp_path, monkeypatch), Prune(dry_run=True))}
     assert judged == {"20260628-ours": False, "20260629-ours": False, "20260630-ours": True}
 
 
@@ -64,11 +66,11 @@ def test_a_stack_that_is_down_and_has_no_backup_yet_removes_none(tmp_path: Path,
     monkeypatch.setattr(stack_config, "settings", lambda _: {"spec": str(spec), "owner": "new"})
     pruning = job(tmp_path, monkeypatch, command.backups_of("shop"))
     monkeypatch.setattr(pruning, "entries", lambda: [entry for entry in KNOWN if entry.owner == "theirs"])
-    assert maintenance.prune(pruning, dry_run=False) == []
+    assert maintenance.prune(pruning, Prune(dry_run=False)) == []
 
 
 def test_backups_of_a_known_stack_are_not_removed_by_somebody_unknown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert maintenance.prune(job(tmp_path, monkeypatch, StackBackups("shop", SETTINGS)), dry_run=False) == []
+    assert maintenance.prune(job(tmp_path, monkeypatch, StackBackups("shop", SETTINGS)), Prune(dry_run=False)) == []
 
 
 def test_the_latest_backup_of_another_machine_is_not_restored_in_place_of_ones_own(
@@ -88,7 +90,7 @@ def test_backups_of_earlier_releases_belong_to_the_machine_whose_password_they_h
     first, second = (job(tmp_path / name, monkeypatch) for name in ("first", "second"))
     first.home.store_secret("password", "the password")
     for one in (first, second):
-        import_key(one, export_key(first, PHRASE), PHRASE, replace=False)
+        import_key(one, ImportKey(export_key(first, ExportKey(PHRASE)), PHRASE, replace=False))
     for one, own in ((first, ["", "ours"]), (second, ["ours"])):
         monkeypatch.setattr(one, "entries", lambda: found)
         assert [entry.owner for entry in one.own_entries()] == own

@@ -36,7 +36,7 @@ def take(monkeypatch: pytest.MonkeyPatch, elapsed: list[float], is_cut: bool) ->
     shop, seen = cluster()
     nothing: Any = None
     settings = BackupSettings(pause_milliseconds=PAUSE_SECONDS * 1000)
-    snapshots = ShardSnapshots(nothing, settings, nothing, "20260101", lambda _: None)
+    snapshots = ShardSnapshots(nothing, settings, nothing, "20260101", nothing, nothing)
     snapshots.take(nothing, choose_sources(seen, shop, "replica", 10))
     return snapshots.pause_seconds
 

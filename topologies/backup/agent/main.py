@@ -13,15 +13,16 @@ from collections.abc import Callable, Mapping
 from contextlib import nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 from topologies.backup.agent import metrics
 from topologies.backup.agent.tasks import AgentState, Step, Task
-from topologies.backup.job.job_context import AGENT_STATE, ALIVE, BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.main import do_create
+from topologies.backup.job.protocol import Create, JobSetup, Prune, Verify
 from topologies.backup.point_in_time import archiver
 from topologies.backup.repository import maintenance
 from topologies.backup.repository.catalogue import LATEST
+from topologies.backup.repository.home import AGENT_STATE, ALIVE, BackupHome
 from topologies.backup.repository.stale_locks import job_is_alive
 from topologies.errors import Busy, CheckFailed, ToolkitError
 
@@ -44,7 +45,7 @@ def main() -> None:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     version = _version()
     try:
-        job = JobContext(json.loads((FOLDER / REQUEST).read_text()), BackupHome(), _log)
+        job = JobContext(JobSetup.model_validate_json((FOLDER / REQUEST).read_text()), BackupHome(), _log)
     except ValueError as error:  # `status` shows the last line of the log
         sys.exit(f"its settings are not valid: {' '.join(str(error).splitlines()[1:3]) or error}")
     _save(job, _load(job).after_restart(now()))
@@ -68,17 +69,16 @@ def work(job: JobContext, clock: Clock = now) -> None:
         try:
             state = ACTIONS[step](job, state)
         except Busy as error:
-            _log({"event": "postponed", "step": step, "reason": str(error)})
+            _log(f"{step} is postponed: {error}")
             state = state.with_task(step, task.postponed(clock()))
         except ToolkitError as error:
-            _log({"event": "failed", "step": step, "reason": str(error)})
+            _log(f"{step} failed: {error}")
             state = state.with_task(step, task.failed(str(error), clock()))
         _save(job, state)
 
 
 def _create(job: JobContext, state: AgentState) -> AgentState:
-    made = do_create(job)
-    _log({"event": "created", "id": made["id"]})
+    _log(f"created backup {do_create(job, Create()).id}")
     return state.without("create").with_task("verify", Task()).with_task("prune", Task())
 
 
@@ -86,16 +86,16 @@ def _verify(job: JobContext, state: AgentState) -> AgentState:
     """Read the backup that was made last back. While it is damaged nothing is pruned; the catalogue and `status` say so."""
     made = job.home.status().get("last_success")
     try:
-        maintenance.verify(job, made["id"] if made else LATEST)
+        maintenance.verify(job, Verify(made["id"] if made else LATEST))
     except CheckFailed as error:
-        _log({"event": "damaged", "reason": str(error)})
+        _log(str(error))
         return state.without("verify", "prune")
     return state.without("verify")
 
 
 def _prune(job: JobContext, state: AgentState) -> AgentState:
-    removed = [one["id"] for one in maintenance.prune(job, dry_run=False) if not one["keep"]]
-    _log({"event": "pruned", "ids": removed})
+    removed = [decision.id for decision in maintenance.prune(job, Prune(dry_run=False)) if not decision.keep]
+    _log(f"pruned {', '.join(removed) or 'nothing'}")
     return state.without("prune")
 
 
@@ -113,9 +113,8 @@ def _save(job: JobContext, state: AgentState) -> None:
         job.home.write(AGENT_STATE, json.dumps(data))
 
 
-def _log(event: dict[str, Any]) -> None:
-    if event.get("event") != "progress":
-        print(now().isoformat(timespec="seconds"), json.dumps(event), flush=True)
+def _log(line: object) -> None:
+    print(now().isoformat(timespec="seconds"), line, flush=True)
 
 
 def _version() -> str:

@@ -7,13 +7,12 @@ from typing import Any
 from docker.errors import DockerException, NotFound
 
 from topologies.backup.agent.health import BackupHealth, judge
-from topologies.backup.job.job_context import AGENT_STATE, ALIVE, HOME, STATUS
-from topologies.backup.job.run_job import agent_container
+from topologies.backup.docker_objects import HOME, agent_container
 from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
+from topologies.backup.repository.home import AGENT_STATE, ALIVE, STATUS
 from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_containers import run_script
-from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 
@@ -28,7 +27,7 @@ for file in {STATUS} {AGENT_STATE} {ARCHIVE_STATE}; do cat {HOME}/$file 2>/dev/n
 
 def look_at_backups(inventory: Inventory) -> BackupHealth | None:
     """What the agent and the jobs noted last; None for a stack without an agent."""
-    settings = BackupSettings.model_validate(inventory.spec.get("backup", {}))
+    settings = inventory.declared.backup
     if not settings.needs_agent:
         return None
     try:
@@ -40,7 +39,7 @@ def look_at_backups(inventory: Inventory) -> BackupHealth | None:
 
 def agent_problem(inventory: Inventory) -> str:
     """Why the backup agent does not work; empty when it does, or when the stack needs none."""
-    if not BackupSettings.model_validate(inventory.spec.get("backup", {})).needs_agent:
+    if not inventory.declared.backup.needs_agent:
         return ""
     try:
         _read_notes(inventory.stack)

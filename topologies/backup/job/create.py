@@ -8,17 +8,20 @@ import contextlib
 import time
 from collections.abc import Callable, Sequence
 
-from topologies.backup.job.shard_snapshots import Report, ShardSnapshots
+from topologies.backup.job.protocol import Watch
+from topologies.backup.job.shard_snapshots import ShardSnapshots
 from topologies.backup.job.snapshot_stream import StreamBroken
 from topologies.backup.job.source_nodes import NodeReport, ask_nodes, choose_sources, slots_served
 from topologies.backup.repository.catalogue import MANIFEST_FILE, tags_of
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, skew_seconds
 from topologies.backup.repository.restic import Repository
 from topologies.errors import Busy, CheckFailed, ToolkitError
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import Slots
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access, Inventory
+from topologies.waiting import Wait, retry
 
 USER = "backup"
 FAILOVER_SECONDS = 30.0
@@ -26,8 +29,8 @@ POLL_SECONDS = 0.5
 
 
 def create(
-    access: Access, settings: BackupSettings, users: dict[str, str], repository: Repository, backup_id: str, report: Report
-) -> Manifest:  # fmt: skip
+    access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report, watch: Watch
+) -> Manifest:
     """Back the stack up; returns the manifest of a complete backup.
 
     Raises what went wrong, after storing a manifest that says so, if the repository still accepts one.
@@ -38,8 +41,7 @@ def create(
         nodes = ask_nodes(fleet, inventory)
         slots = slots_served(nodes)
         sources = choose_sources(nodes, inventory, settings.source, settings.max_lag_seconds)
-        report({"event": "sources", "id": backup_id, "sources": {s.shard: f"{s.node.name} ({s.role})" for s in sources}})
-        snapshots = ShardSnapshots(access, settings, repository, backup_id, report)
+        snapshots = ShardSnapshots(access, settings, repository, backup_id, report, watch)
         failure: BaseException | None = None
         try:
             snapshots.take(fleet, sources)
@@ -51,7 +53,7 @@ def create(
             raise
         except BaseException as error:  # also an interrupt: the backup is marked as failed first
             failure = error
-    manifest = _manifest(inventory, users, backup_id, began, nodes, snapshots, len(sources), settings, failure)
+    manifest = _manifest(inventory, backup_id, began, nodes, snapshots, len(sources), settings, failure)
     if failure is None and (missing := gaps(manifest)):
         failure = CheckFailed("; ".join(missing))
         manifest = manifest.model_copy(update={"state": "failed", "reason": str(failure)})
@@ -64,44 +66,39 @@ def create(
 
 
 def create_with_retry(
-    access: Access, settings: BackupSettings, users: dict[str, str], repository: Repository, new_id: Callable[[], str],
-    report: Report,
-) -> Manifest:  # fmt: skip
+    access: Access, settings: BackupSettings, repository: Repository, new_id: Callable[[], str], report: Report, watch: Watch
+) -> Manifest:
     """As `create`, and once more when a source stopped in the middle. A server that dies or is promoted closes the connection
     of its reader. The interrupted backup stays in the catalogue as failed."""
     try:
-        return create(access, settings, users, repository, new_id(), report)
+        return create(access, settings, repository, new_id(), report, watch)
     except StreamBroken as error:
-        report({"event": "again", "reason": str(error)})
+        report(f"{error}; the backup is repeated")
     _await_sources(access, settings)
-    return create(access, settings, users, repository, new_id(), report)
+    return create(access, settings, repository, new_id(), report, watch)
 
 
 def _await_sources(access: Access, settings: BackupSettings) -> None:
     """Wait for the end of a failover. When it takes too long, the next attempt says which shard cannot be read."""
-    deadline = time.monotonic() + FAILOVER_SECONDS
-    with Fleet(access, access.inventory.data_nodes, user=USER) as fleet:
-        while time.monotonic() < deadline:
+    with Fleet(access, access.inventory.data_nodes, user=USER) as fleet, contextlib.suppress(ToolkitError):
+
+        def choose() -> None:
             nodes = ask_nodes(fleet, access.inventory)
-            with contextlib.suppress(ToolkitError):
-                slots_served(nodes)
-                choose_sources(nodes, access.inventory, settings.source, settings.max_lag_seconds)
-                return
-            time.sleep(POLL_SECONDS)
+            slots_served(nodes)
+            choose_sources(nodes, access.inventory, settings.source, settings.max_lag_seconds)
+
+        retry("a source for every shard", choose, FAILOVER_SECONDS, POLL_SECONDS, on=ToolkitError)
 
 
 def _slots_stayed(fleet: Fleet, inventory: Inventory, before: tuple[Slots, ...]) -> bool:
     """Whether the same ranges of slots are still served together, by whichever node. While a node is silent, a failover may
     be under way, so this waits for its end."""
-    deadline = time.monotonic() + FAILOVER_SECONDS
-    while True:
-        nodes = ask_nodes(fleet, inventory)
-        if slots_served(nodes) == before:
-            return True
-        is_silent = any(isinstance(one, ToolkitError) for one in nodes.values())
-        if not is_silent or time.monotonic() > deadline:
+    wait = Wait("the end of a failover", FAILOVER_SECONDS, POLL_SECONDS)
+    while slots_served(nodes := ask_nodes(fleet, inventory)) != before:
+        silent = [name for name, answer in nodes.items() if isinstance(answer, ToolkitError)]
+        if not silent or not wait.pause(f"{', '.join(silent)} silent"):
             return False
-        time.sleep(POLL_SECONDS)
+    return True
 
 
 def store_manifest(repository: Repository, manifest: Manifest, owner: str) -> str:
@@ -111,7 +108,7 @@ def store_manifest(repository: Repository, manifest: Manifest, owner: str) -> st
 
 
 def _manifest(
-    inventory: Inventory, users: dict[str, str], backup_id: str, began: float, nodes: dict[str, NodeReport | ToolkitError],
+    inventory: Inventory, backup_id: str, began: float, nodes: dict[str, NodeReport | ToolkitError],
     snapshots: ShardSnapshots, shard_count: int, settings: BackupSettings, failure: BaseException | None,
 ) -> Manifest:  # fmt: skip
     versions = sorted({one.info.version for one in nodes.values() if isinstance(one, NodeReport)})
@@ -132,7 +129,7 @@ def _manifest(
         pause_seconds=snapshots.pause_seconds,
         shards=records,
         shard_count=shard_count,
-        users=users,
+        users=inventory.users.get("data", {}),
         parameters=inventory.parameters,
         modules=tuple(sorted({name for one in nodes.values() if isinstance(one, NodeReport) for name in one.modules})),
         spec=inventory.spec,

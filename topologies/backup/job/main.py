@@ -1,42 +1,47 @@
-"""The main program of a backup job: reads one request from standard input, and writes events as JSON lines.
+"""The main program of a backup job: reads one request from standard input, and answers as `protocol.py` says.
 
 One job at a time changes the repository. The kernel releases its lock when the job ends, however it ends.
 """
 
 import contextlib
 import hashlib
-import json
 import os
 import signal
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict
+from dataclasses import replace
 from typing import Any
 
+from topologies.backup.docker_objects import FILES
+from topologies.backup.job import protocol
 from topologies.backup.job.create import create_with_retry
-from topologies.backup.job.job_context import (
-    BEGUN,
-    EXCHANGED,
-    FILES,
-    HALFWAY,
-    WORKING,
-    BackupHome,
-    JobContext,
-    ensure_password,
-    require_new,
+from topologies.backup.job.job_context import JobContext, ensure_password, require_new
+from topologies.backup.job.protocol import (
+    BackupSummary,
+    Done,
+    Failed,
+    Heartbeat,
+    JobSetup,
+    Line,
+    Message,
+    Prepared,
+    Request,
+    WantedFile,
 )
 from topologies.backup.job.resource_limits import is_left_to_servers, leave_processors_to_servers
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners
 from topologies.backup.point_in_time.archiver import archive_repository
+from topologies.backup.point_in_time.restore_plan import NodeArchive
 from topologies.backup.repository import maintenance
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.exported_key import export_key, import_key
+from topologies.backup.repository.home import BEGUN, BackupHome
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
-from topologies.backup.restore.exchange_files import WantedFile, discard, fetch, swap
+from topologies.backup.restore.exchange_files import discard, fetch, swap
 from topologies.byte_sizes import format_bytes
 from topologies.data.field_renewals import keep_renewals_in
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
@@ -46,23 +51,23 @@ from topologies.stack.inventory import Access
 EXTRACT_WIDTH = 4
 END_SECONDS = 5.0
 """Limit after an interruption. The container ends with this process, and restic with the container."""
-WORKING_SECONDS = 10.0
+HEARTBEAT_SECONDS = 10.0
 _CONFIRMED = threading.Event()
 """Set when the caller confirms the second half of the job."""
+_OUTPUT = threading.Lock()
 
 
-def do_create(job: JobContext) -> dict[str, Any]:
+def do_create(job: JobContext, _request: protocol.Create) -> Manifest:
     access = job.access()
     leave_processors_to_servers()
     with job.home.lock("create"):
         try:
-            made = _create(job, access)
+            return _create(job, access)
         except Busy:
             raise
         except ToolkitError as error:
             job.home.note(last_failure={"at": time.time(), "reason": str(error)})
             raise
-    return made.model_dump(mode="json")
 
 
 def _create(job: JobContext, access: Access) -> Manifest:
@@ -79,14 +84,13 @@ def _create(job: JobContext, access: Access) -> Manifest:
         # new home may belong to an old repository.
         known = beside.submit(job.own_entries if home.status().get(BEGUN, True) else list)
         home.note(**{BEGUN: True})
-        users = dict(job.request.get("users", {}))
-        made = create_with_retry(access, job.settings, users, job.repository, home.next_id, job.report)
+        made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch)
         home.note(last_success={"at": made.ended, "id": made.id}, last_failure=None, repository=job.settings.repository)
         try:
             _remove_interrupted(job, interrupted_snapshots(known.result(), before))
             home.note(**{BEGUN: False})
         except ToolkitError as error:  # the backup is made, and the next run sweeps
-            job.report({"event": "not swept", "reason": str(error)})
+            job.report(f"the snapshots of interrupted runs were not removed: {error}")
     return made
 
 
@@ -100,14 +104,14 @@ def _remove_interrupted(job: JobContext, snapshots: Sequence[str]) -> None:
     if snapshots:
         remove_abandoned_locks(job)
         job.repository.forget(snapshots)
-        job.report({"event": "swept", "snapshots": len(snapshots)})
+        job.report(f"removed {len(snapshots)} snapshots of interrupted runs")
 
 
-def do_list(job: JobContext) -> list[dict[str, Any]]:
-    return [_row(job, entry) for entry in job.entries()]
+def do_list(job: JobContext, _request: protocol.ListBackups) -> list[BackupSummary]:
+    return [_summary(job, entry) for entry in job.entries()]
 
 
-def _row(job: JobContext, entry: BackupEntry) -> dict[str, Any]:
+def _summary(job: JobContext, entry: BackupEntry) -> BackupSummary:
     manifest, reason = None, "the run was interrupted, or is still going on"
     try:
         if manifest := job.manifest(entry):
@@ -115,80 +119,75 @@ def _row(job: JobContext, entry: BackupEntry) -> dict[str, Any]:
     except CheckFailed as error:  # the others are listed all the same
         reason = str(error)
     damage = job.damage(entry)
-    return {
-        "id": entry.id,
-        "state": "damaged" if damage else entry.state,
-        "at": entry.at.isoformat(),
-        "verified": entry.verified.isoformat() if entry.verified else None,
-        "rehearsed": entry.rehearsed.isoformat() if entry.rehearsed else None,
-        "digest": manifest.digest["digest"] if manifest and manifest.digest else None,
-        "shards": manifest.shard_count if manifest else None,
-        "keys": manifest.keys if manifest else None,
-        "bytes": manifest.bytes if manifest else None,
-        "skew_seconds": manifest.skew_seconds if manifest else None,
-        "consistent": manifest.consistent if manifest else None,
-        "engine": f"{manifest.engine} {manifest.version}" if manifest else None,
-        "topology": manifest.topology if manifest else None,
-        "reason": damage or reason or None,
-    }
+    verified, rehearsed = (moment.isoformat() if moment else None for moment in (entry.verified, entry.rehearsed))
+    state = "damaged" if damage else entry.state
+    summary = BackupSummary(entry.id, state, entry.at.isoformat(), verified, rehearsed, reason=damage or reason or None)
+    if manifest is None:
+        return summary
+    return replace(
+        summary,
+        digest=manifest.digest["digest"] if manifest.digest else None,
+        shards=manifest.shard_count,
+        keys=manifest.keys,
+        bytes=manifest.bytes,
+        skew_seconds=manifest.skew_seconds,
+        consistent=manifest.consistent,
+        engine=f"{manifest.engine} {manifest.version}",
+        topology=manifest.topology,
+    )
 
 
-def do_show(job: JobContext) -> dict[str, Any]:
-    return job.found(str(job.request["backup"]), bool(job.request.get("to_restore"))).model_dump(mode="json")
+def do_show(job: JobContext, request: protocol.Show) -> Manifest:
+    return job.found(request.backup, request.to_restore)
 
 
-def do_exchange(job: JobContext) -> None:
-    """Write files onto the volumes of nodes, beside the present ones; replace these after the caller has stopped the nodes."""
+def do_exchange(job: JobContext, request: protocol.Exchange) -> None:
     job.require_repository()
-    job.home.note_restore(str(job.request["mark"]))
-    wanted = [WantedFile.parse(request) for request in job.request["wanted"]]
-    fetch(job.repository, wanted, bool(job.request["aof"]), job.report)
+    job.home.note_restore(request.backup)
+    filled = [file.node for file in request.wanted]
+    fetch(job.repository, request.wanted, request.aof, job.report, job.watch)
     try:
-        job.report({"event": HALFWAY})
+        _send(Prepared())
         _CONFIRMED.wait()
     except BaseException:
-        discard([one.node for one in wanted])
+        discard(filled)
         raise
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # else some nodes would have their old data, some the new, and one perhaps none
-    swap([one.node for one in wanted], job.request["emptied"], str(job.request["mark"]))
-    job.report({"event": EXCHANGED})
+    swap(filled, request.emptied, request.backup)
 
 
-def do_extract(job: JobContext) -> None:
-    """Write snapshots onto the volume for scratch servers, each into a folder of its own."""
+def do_extract(job: JobContext, request: protocol.Extract) -> None:
     job.require_repository()
-    size = sum(one["bytes"] for one in job.request["files"])
+    size = sum(file.bytes for file in request.wanted)
     if is_left_to_servers(FILES, more_bytes=size):
         raise Unreachable(
             f"the Docker host has too little disk for {format_bytes(size)} of files that scratch servers load, because the nodes "
             "need the rest; free some room there"
         )
-    if backup := job.request.get("restoring"):
-        job.home.note_restore(backup)
+    if request.restoring:
+        job.home.note_restore(request.restoring)
     with ThreadPoolExecutor(EXTRACT_WIDTH) as pool:
-        writing = [pool.submit(_extract, job, one) for one in job.request["files"]]
-        for one in writing:
-            one.result()
+        list(pool.map(lambda file: _extract(job, file), request.wanted))
     give_to_scratch_servers()
 
 
-def _extract(job: JobContext, wanted: Mapping[str, Any]) -> None:
+def _extract(job: JobContext, wanted: WantedFile) -> None:
     """Write one snapshot; raises CheckFailed when it is not what was stored."""
-    folder = FILES / wanted["folder"]
+    folder = FILES / wanted.node
     folder.mkdir()
     digest, size = hashlib.sha256(), 0
     try:
         with (folder / SNAPSHOT).open("wb") as file:
-            for chunk in job.repository.read(wanted["snapshot"], wanted["file"]):
+            for chunk in job.repository.read(wanted.snapshot, wanted.file):
                 file.write(chunk)
                 digest.update(chunk)
                 size += len(chunk)
     except OSError as error:
-        raise Unreachable(f"{wanted['file']} cannot be written for a scratch server: {error.strerror}") from None
-    if (size, digest.hexdigest()) != (wanted["bytes"], wanted["sha256"]):
+        raise Unreachable(f"{wanted.file} cannot be written for a scratch server: {error.strerror}") from None
+    if (size, digest.hexdigest()) != (wanted.bytes, wanted.sha256):
         raise CheckFailed(
-            f"{wanted['file']} of snapshot {wanted['snapshot'][:8]} is not what was stored: {size} bytes with SHA-256 "
-            f"{digest.hexdigest()[:16]}, the manifest says {wanted['bytes']} with {wanted['sha256'][:16]}"
+            f"{wanted.file} of snapshot {wanted.snapshot[:8]} is not what was stored: {size} bytes with SHA-256 "
+            f"{digest.hexdigest()[:16]}, the manifest says {wanted.bytes} with {wanted.sha256[:16]}"
         )
 
 
@@ -199,108 +198,90 @@ def give_to_scratch_servers() -> None:
         path.chmod(0o700 if path.is_dir() else 0o600)
 
 
-def do_secret(job: JobContext) -> dict[str, Any]:
+def do_secret(job: JobContext, request: protocol.StoreSecret) -> bool:
     home = job.home
     with home.lock("secret"):
         password, others = home.password(), home.all_secrets()
-        home.store_secret(str(job.request["name"]), str(job.request["value"]))
+        home.store_secret(request.name, request.value)
         if (password, others) != (home.password(), home.all_secrets()):
             home.note(exported=None)  # a key that was exported before does not open the repository any more
-        return {"stored": job.request["name"], "former_password_kept": password not in (None, home.password())}
+        return password not in (None, home.password())
 
 
-def do_verify(job: JobContext) -> dict[str, Any]:
-    return maintenance.verify(job, str(job.request["backup"]))
-
-
-def do_check(job: JobContext) -> list[dict[str, Any]]:
-    return maintenance.check(job, bool(job.request["read_data"]))
-
-
-def do_prune(job: JobContext) -> list[dict[str, Any]]:
-    return maintenance.prune(job, bool(job.request["dry_run"]))
-
-
-def do_record(job: JobContext) -> dict[str, Any]:
-    """Store the result of a verification or rehearsal in the catalogue."""
-    entry = job.find(str(job.request["backup"]))
+def do_record(job: JobContext, request: protocol.Record) -> None:
+    entry = job.find(request.backup)
     with contextlib.suppress(Busy), job.home.lock("record"):  # the job at work has done so
         remove_abandoned_locks(job)
-    maintenance.record(job, entry, str(job.request["kind"]), str(job.request["state"]), dict(job.request["content"]))
-    return {"id": entry.id}
+    maintenance.record(job, entry, request.kind, request.state, request.content)
 
 
-def do_status(job: JobContext) -> dict[str, Any]:
-    """What jobs noted last: times and ids, no secrets."""
-    return job.home.status()
+def do_last_rehearsal(job: JobContext, _request: protocol.LastRehearsal) -> float | None:
+    last = job.home.status().get("last_rehearsal")
+    return float(last["at"]) if last else None
 
 
-def do_export(job: JobContext) -> dict[str, Any]:
-    return {"key": export_key(job, str(job.request["passphrase"]))}
-
-
-def do_import(job: JobContext) -> dict[str, Any]:
-    return import_key(job, str(job.request["key"]), str(job.request["passphrase"]), bool(job.request["replace"]))
-
-
-def do_archive(job: JobContext) -> dict[str, list[dict[str, Any]]]:
-    """Everything that the archives have of the nodes of stacks with this name, by owner id."""
+def do_list_archives(job: JobContext, _request: protocol.ListArchives) -> dict[str, list[NodeArchive]]:
     job.require_password()
     repository = archive_repository(job)
+    return {
+        owner: list(ArchiveRepository(repository, job.stack, owner).load().archives.values())
+        for owner in owners(repository, job.stack)
+    }
 
-    def archives(owner: str) -> list[dict[str, Any]]:
-        return [asdict(one) for one in ArchiveRepository(repository, job.stack, owner).load().archives.values()]
 
-    return {owner: archives(owner) for owner in owners(repository, job.stack)}
-
-
-def do_extract_moment(job: JobContext) -> None:
-    """Write the append-only files of a second onto the volume for scratch servers."""
+def do_extract_moment(job: JobContext, request: protocol.ExtractMoment) -> None:
     job.require_password()
-    archive = ArchiveRepository(archive_repository(job), job.stack, str(job.request["owner"]))
-    wanted = {str(name): int(size) for name, size in job.request["wanted"].items()}
-    archive.fetch_moment(wanted, job.request["bases"], FILES, lambda text: job.report({"event": "phase", "text": text}))
-    for name, text in job.request["manifests"].items():
+    archive = ArchiveRepository(archive_repository(job), job.stack, request.owner)
+    archive.fetch_moment(request.wanted, request.bases, FILES, job.report)
+    for name, text in request.manifests.items():
         (FILES / name).write_text(text)
     try:
-        keep_renewals_in([FILES / name for name in wanted])
+        keep_renewals_in([FILES / name for name in request.wanted])
     except OSError as error:
         raise Unreachable(f"the append-only files cannot be written for a scratch server: {error.strerror}") from None
     give_to_scratch_servers()
 
 
-COMMANDS: dict[str, Callable[[JobContext], Any]] = {
-    "create": do_create, "list": do_list, "show": do_show, "secret": do_secret, "exchange": do_exchange,
-    "extract": do_extract, "verify": do_verify,
-    "check": do_check, "prune": do_prune, "record": do_record, "status": do_status, "export": do_export, "import": do_import,
-    "archive": do_archive, "extract-moment": do_extract_moment,
-}  # fmt: skip
-
-LOCKING = {"create", "verify", "check", "prune", "record"}
-"""Requests that lock the repository."""
+HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
+    protocol.Create: do_create,
+    protocol.ListBackups: do_list,
+    protocol.Show: do_show,
+    protocol.Verify: maintenance.verify,
+    protocol.Check: maintenance.check,
+    protocol.Prune: maintenance.prune,
+    protocol.Record: do_record,
+    protocol.LastRehearsal: do_last_rehearsal,
+    protocol.StoreSecret: do_secret,
+    protocol.ExportKey: export_key,
+    protocol.ImportKey: import_key,
+    protocol.Exchange: do_exchange,
+    protocol.Extract: do_extract,
+    protocol.ListArchives: do_list_archives,
+    protocol.ExtractMoment: do_extract_moment,
+}
 
 
 def main() -> None:
     """Carry out one request. Ends early when standard input ends, because the caller is gone."""
-    request = json.loads(sys.stdin.buffer.readline())
-    lock = threading.Lock()
-
-    def report(event: dict[str, object]) -> None:
-        with lock:
-            sys.stdout.write(json.dumps(event) + "\n")
-            sys.stdout.flush()
-
+    setup = JobSetup.model_validate_json(sys.stdin.buffer.readline())
+    request = protocol.decode(sys.stdin.buffer.readline(), Request)
     signal.signal(signal.SIGTERM, _interrupt)
     threading.Thread(target=_follow_stdin, daemon=True).start()
-    threading.Thread(target=_show_work, args=(report,), daemon=True).start()
+    threading.Thread(target=_send_heartbeats, daemon=True).start()
     try:
-        job = JobContext(request, BackupHome(), report)
-        with job_is_alive(job.home) if request["do"] in LOCKING else contextlib.nullcontext():
-            report({"event": "result", "value": COMMANDS[request["do"]](job)})
+        job = JobContext(setup, BackupHome(), lambda text: _send(Line(text)), _send)
+        with job_is_alive(job.home) if request.locks_repository else contextlib.nullcontext():
+            _send(Done(HANDLERS[type(request)](job, request)))
     except ToolkitError as error:
-        report({"event": "error", "message": str(error), "code": int(error.exit_code)})
+        _send(Failed(str(error), int(error.exit_code)))
     except KeyboardInterrupt:
-        report({"event": "error", "message": "interrupted", "code": int(ExitCode.INTERRUPTED)})
+        _send(Failed("interrupted", int(ExitCode.INTERRUPTED)))
+
+
+def _send(message: Message) -> None:
+    with _OUTPUT:
+        sys.stdout.buffer.write(protocol.encode(message))
+        sys.stdout.buffer.flush()
 
 
 def _interrupt(_number: int, _frame: object) -> None:
@@ -311,10 +292,10 @@ def _interrupt(_number: int, _frame: object) -> None:
     raise KeyboardInterrupt
 
 
-def _show_work(report: Callable[[dict[str, object]], None]) -> None:
+def _send_heartbeats() -> None:
     while True:
-        report({"event": WORKING})
-        time.sleep(WORKING_SECONDS)
+        _send(Heartbeat())
+        time.sleep(HEARTBEAT_SECONDS)
 
 
 def _follow_stdin() -> None:

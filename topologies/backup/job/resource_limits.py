@@ -17,8 +17,6 @@ from pathlib import Path
 
 MEMORY_MIB = 1024
 """For the container of the agent, and of every job."""
-RESTIC_TMP_MIB = 512
-"""restic assembles its packs in /tmp. They count as memory."""
 SERVERS_PART, SERVERS_BYTES = 0.05, 10 << 30
 """What is left of a disk to the servers, which refuse all writes when it is full: this part, at most so many bytes."""
 CPU_SHARES = 128

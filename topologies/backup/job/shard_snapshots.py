@@ -13,16 +13,20 @@ from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from itertools import chain
 
+from topologies.backup.job.protocol import Transfer, Watch
 from topologies.backup.job.resource_limits import RateLimit
 from topologies.backup.job.snapshot_stream import SnapshotStream
 from topologies.backup.job.source_nodes import SnapshotSource
 from topologies.backup.repository.catalogue import shard_file, tags_of
 from topologies.backup.repository.manifest import ShardRecord
 from topologies.backup.repository.restic import Repository
+from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, endpoint
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access, Inventory
+from topologies.waiting import Wait
 
 USER = "backup"
 WIDTH = 8
@@ -35,8 +39,6 @@ SAMPLE_BYTES = 1 << 18
 WORTHWHILE_SAVING = 0.05
 """Share of its size that a sample has to lose by compression."""
 
-Report = Callable[[dict[str, object]], None]
-
 
 class _GivenUp(ToolkitError):
     """A shard's snapshot was ended because another one failed."""
@@ -45,11 +47,13 @@ class _GivenUp(ToolkitError):
 class ShardSnapshots:
     """The snapshots of one backup. After `take`, `records` has those that were stored, `pause_seconds` how long writes waited."""
 
-    def __init__(self, access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report) -> None:
+    def __init__(
+        self, access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report, watch: Watch
+    ) -> None:
         self.records: list[ShardRecord] = []
         self.pause_seconds: float | None = None
         self._access, self._settings, self._repository = access, settings, repository
-        self._backup_id, self._report = backup_id, report
+        self._backup_id, self._report, self._watch = backup_id, report, watch
         self._rate_limit = RateLimit(settings.rate_limit) if settings.rate_limit else None
         self._may_begin = threading.Event()
         self._stopping = threading.Event()
@@ -133,12 +137,10 @@ class ShardSnapshots:
                     if time.monotonic() - reported_at > PROGRESS_SECONDS:
                         reported_at = time.monotonic()
                         self._repository.require_room()
-                        self._report({"event": "progress", "shard": source.shard, "bytes": size, "of": source.used_memory_bytes})
+                        self._watch(Transfer(f"shard {source.shard}", size, source.used_memory_bytes))
                 ended = time.time()
                 snapshot = upload.finish()
-        self._report(
-            {"event": "shard", "shard": source.shard, "source": source.node.name, "bytes": size, "seconds": ended - began}
-        )
+        self._report(f"shard {source.shard}: {format_bytes(size)} in {ended - began:.1f} s from {source.node.name}")
         return ShardRecord(
             shard=source.shard, slots=source.slots, source=source.node.name, source_role=source.role, lag_bytes=source.lag_bytes,
             replication_id=start.replication_id, offset=start.offset, began=began, cut=forked_at[0], ended=ended,
@@ -198,18 +200,18 @@ def _paused_writes(fleet: Fleet, sources: Sequence[SnapshotSource], milliseconds
     The servers end the pause themselves after `milliseconds`, even if this process dies.
     """
     names = [source.primary.name for source in sources]
-    began = time.monotonic()
+    pause = Wait("the replicas to catch up", milliseconds / 1000, CATCH_UP_SECONDS)
     try:
         for name, answer in fleet.each(lambda link: link.ask("CLIENT", "PAUSE", milliseconds, "WRITE"), names).items():
             if isinstance(answer, ToolkitError):
                 raise CheckFailed(f"writes on {name} could not be paused: {answer}")
-        _await_replicas(fleet, sources, began + milliseconds / 1000)
-        yield lambda: time.monotonic() - began
+        _await_replicas(fleet, sources, pause)
+        yield lambda: pause.elapsed
     finally:
         fleet.each(lambda link: link.ask("CLIENT", "UNPAUSE"), names)
 
 
-def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], deadline: float) -> None:
+def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], wait: Wait) -> None:
     """Wait until the replicas among the sources have reached their primaries."""
 
     def offset(name: str) -> int:
@@ -222,6 +224,5 @@ def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], deadline: f
             continue
         wanted = offset(source.primary.name)
         while offset(source.node.name) < wanted:
-            if time.monotonic() > deadline:
+            if not wait.pause(source.node.name):
                 raise CheckFailed(f"{source.node.name} did not catch up with {source.primary.name} within the pause")
-            time.sleep(CATCH_UP_SECONDS)

@@ -6,7 +6,9 @@ import subprocess
 import time
 from typing import Any
 
-from topologies.backup.job.job_context import FILE_SECRETS, IMPORTED, PASSWORD, SECRET_NAMES, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import ExportKey, ImportKey, KeyOrigin
+from topologies.backup.repository.home import FILE_SECRETS, IMPORTED, PASSWORD, SECRET_NAMES
 from topologies.errors import InvalidInput, ToolkitError
 
 KEY_VERSION = 1
@@ -15,10 +17,10 @@ CIPHER = ("openssl", "enc", "-aes-256-cbc", "-pbkdf2", "-iter", KEY_ROUNDS, "-a"
 """Plain OpenSSL, so that the key can be read without this toolkit (docs/guide/backup.md)."""
 
 
-def export_key(job: JobContext, passphrase: str) -> str:
+def export_key(job: JobContext, request: ExportKey) -> str:
     """Everything that is needed to read the backups elsewhere, encrypted with the passphrase."""
     job.require_password()
-    if len(passphrase) < 12:
+    if len(request.passphrase) < 12:
         raise InvalidInput("the passphrase has fewer than 12 characters, so it could be guessed by trying")
     content = {
         "version": KEY_VERSION,
@@ -28,19 +30,19 @@ def export_key(job: JobContext, passphrase: str) -> str:
         PASSWORD: job.home.password_file.read_text(),
         "former_passwords": list(job.home.former_passwords().values()),
         "secrets": job.home.all_secrets(),
-        "users": dict(job.request.get("users", {})),
+        "users": job.setup.users,
     }
     text = json.dumps({**content, "sha256": _checksum(content)})
-    key = _openssl(("-salt",), text, passphrase)
+    key = _openssl(("-salt",), text, request.passphrase)
     job.home.note(exported=time.time())
     return key
 
 
-def import_key(job: JobContext, key: str, passphrase: str, replace: bool) -> dict[str, Any]:
+def import_key(job: JobContext, request: ImportKey) -> KeyOrigin:
     """Store what `export_key` wrote. Raises InvalidInput for a wrong passphrase or a damaged key, or if there is another
     password."""
     try:
-        content = json.loads(_openssl(("-d",), key, passphrase))
+        content = json.loads(_openssl(("-d",), request.key, request.passphrase))
         checksum = content.pop("sha256")
     except (ToolkitError, ValueError, KeyError, TypeError, AttributeError):
         raise InvalidInput("the key cannot be opened: the passphrase is wrong, or the file is damaged") from None
@@ -48,7 +50,7 @@ def import_key(job: JobContext, key: str, passphrase: str, replace: bool) -> dic
         raise InvalidInput("the content of the key is damaged, or from another release")
     with job.home.lock("import"):
         home, known = job.home, job.home.password()
-        if known not in (None, content[PASSWORD]) and not replace:
+        if known not in (None, content[PASSWORD]) and not request.replace:
             raise InvalidInput(
                 f"stack {job.stack} has another repository password already; with --replace it uses that of the key, and "
                 "keeps the other one as a former password"
@@ -62,7 +64,7 @@ def import_key(job: JobContext, key: str, passphrase: str, replace: bool) -> dic
             if name in content["secrets"]:
                 home.store_secret(name, content["secrets"][name])
         home.note(exported=time.time())
-    return {"stack": content["stack"], "repository": content["repository"], "ca": content.get("ca")}
+    return KeyOrigin(content["stack"], content["repository"], content.get("ca"))
 
 
 def _checksum(content: dict[str, Any]) -> str:

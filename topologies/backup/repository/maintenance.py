@@ -4,24 +4,28 @@ import hashlib
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Any
 
 from topologies.backup.agent.schedule import is_ahead
-from topologies.backup.job.job_context import BEGUN, JobContext
+from topologies.backup.job import protocol
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import BackupCheck, PruneDecision, Verification
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
 from topologies.backup.point_in_time.archiver import archive_repository
 from topologies.backup.point_in_time.restore_plan import restorable
 from topologies.backup.repository.catalogue import BackupEntry, shard_file, tags_of
+from topologies.backup.repository.home import BEGUN
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, missing_snapshots
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.retention import KEPT_AFTER_RESTORE, decide_retention
 from topologies.backup.repository.stale_locks import remove_abandoned_locks
+from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
 
 
-def verify(job: JobContext, name: str) -> dict[str, Any]:
+def verify(job: JobContext, request: protocol.Verify) -> Verification:
     """Read a backup completely and compare every shard with the manifest; the result is stored in the catalogue.
 
     The cache is not used, because another machine would not have it. Raises CheckFailed naming what is damaged or missing.
@@ -29,7 +33,7 @@ def verify(job: JobContext, name: str) -> dict[str, Any]:
     began = time.time()
     repository = job.repository.without_cache()
     with job.home.lock("verify"):
-        entry = job.find(name)
+        entry = job.find(request.backup)
         remove_abandoned_locks(job)
         try:
             manifest = job.manifest(entry, uncached=repository)
@@ -42,8 +46,8 @@ def verify(job: JobContext, name: str) -> dict[str, Any]:
         except CheckFailed as error:
             record(job, entry, "verification", "failed", {"reason": str(error)})
             raise CheckFailed(f"backup {entry.id} is damaged: {error}") from None
-        done = {"id": entry.id, "bytes": manifest.bytes, "seconds": time.time() - began}
-        record(job, entry, "verification", "passed", done)
+        done = Verification(entry.id, manifest.bytes, time.time() - began)
+        record(job, entry, "verification", "passed", asdict(done))
     return done
 
 
@@ -57,7 +61,7 @@ def _verify_shard(job: JobContext, repository: Repository, manifest: Manifest, s
             f"shard {shard.shard} of backup {manifest.id} (snapshot {shard.snapshot[:8]}) has {size} bytes with SHA-256 "
             f"{digest.hexdigest()[:16]}, the manifest says {shard.bytes} with {shard.sha256[:16]}"
         )
-    job.report({"event": "verified", "shard": shard.shard, "bytes": size})
+    job.report(f"shard {shard.shard}: {format_bytes(size)} are unchanged")
 
 
 def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: dict[str, Any]) -> None:
@@ -73,7 +77,7 @@ def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: 
             raise
 
 
-def prune(job: JobContext, dry_run: bool) -> list[dict[str, Any]]:
+def prune(job: JobContext, request: protocol.Prune) -> list[PruneDecision]:
     """Decide which backups are kept; without `dry_run` the others are removed, and their space is freed, also that of interrupted
     runs."""
     with job.home.lock("prune"):
@@ -83,14 +87,12 @@ def prune(job: JobContext, dry_run: bool) -> list[dict[str, Any]]:
         restored = job.home.restored_since((now - KEPT_AFTER_RESTORE).timestamp())
         decisions = decide_retention(known, job.settings.retention, job.zone, now, damaged, restored)
         removed = [one.entry for one in decisions if not one.keep]
-        if not dry_run and (removed or job.home.status().get(BEGUN)):
+        if not request.dry_run and (removed or job.home.status().get(BEGUN)):
             remove_abandoned_locks(job)
             for snapshots in entries_to_remove(removed):
                 job.repository.forget(snapshots)
             job.repository.run("prune")
-        return [
-            {"id": one.entry.id, "state": one.entry.state, "keep": one.keep, "reasons": list(one.reasons)} for one in decisions
-        ]
+        return [PruneDecision(one.entry.id, one.entry.state, one.keep, list(one.reasons)) for one in decisions]
 
 
 def entries_to_remove(removed: Sequence[BackupEntry]) -> list[list[str]]:
@@ -101,27 +103,17 @@ def entries_to_remove(removed: Sequence[BackupEntry]) -> list[list[str]]:
     return [snapshots for snapshots in (manifests, others) if snapshots]
 
 
-@dataclass(frozen=True)
-class Check:
-    """One named check of the backups of a stack. `hint` says what to do when it is not `ok`."""
-
-    name: str
-    ok: bool
-    text: str
-    hint: str = ""
-
-
-def check(job: JobContext, read_data: bool) -> list[dict[str, Any]]:
+def check(job: JobContext, request: protocol.Check) -> list[BackupCheck]:
     """Run all checks that are possible."""
-    return [asdict(one) for one in _checks(job, read_data)]
+    return list(_checks(job, request.read_data))
 
 
-def _checks(job: JobContext, read_data: bool) -> Iterator[Check]:
-    def attempt(name: str, what: Callable[[], Any], good: str, hint: str) -> tuple[Check, Any]:
+def _checks(job: JobContext, read_data: bool) -> Iterator[BackupCheck]:
+    def attempt(name: str, what: Callable[[], Any], good: str, hint: str) -> tuple[BackupCheck, Any]:
         try:
-            return Check(name, True, good), what()
+            return BackupCheck(name, True, good), what()
         except ToolkitError as error:
-            return Check(name, False, str(error), hint), None
+            return BackupCheck(name, False, str(error), hint), None
 
     opened, entries = attempt("repository", job.own_entries, "it opens with this stack's password", "see docs/guide/backup.md")
     yield opened
@@ -139,16 +131,16 @@ def _checks(job: JobContext, read_data: bool) -> Iterator[Check]:
     complete = [entry for entry in entries if entry.is_restorable]
     damaged = {entry.id: why for entry in complete if (why := job.damage(entry))}
     against = "; ".join(f"{name} is damaged: {why}" for name, why in damaged.items())
-    yield Check(
+    yield BackupCheck(
         "whole", not damaged, against or "no backup is known to be damaged", "redis-topologies backup create, then verify"
     )
     yield _newest(job, [entry for entry in complete if entry.id not in damaged])
     proven = [entry for entry in complete if entry.is_proven and entry.id not in damaged]
     text = f"{proven[-1].id} was verified" if proven else "no sound backup was ever verified"
-    yield Check("verified", bool(proven), text, "redis-topologies backup verify latest")
+    yield BackupCheck("verified", bool(proven), text, "redis-topologies backup verify latest")
     exported = job.home.status().get("exported")
     text = "the key was exported" if exported else "nobody can read these backups without the volume of this machine"
-    yield Check("key", bool(exported), text, "redis-topologies backup export-key")
+    yield BackupCheck("key", bool(exported), text, "redis-topologies backup export-key")
 
 
 def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
@@ -156,20 +148,22 @@ def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
     job.repository.run(*arguments)
 
 
-def _archive(job: JobContext, arguments: tuple[str, ...]) -> Check:
+def _archive(job: JobContext, arguments: tuple[str, ...]) -> BackupCheck:
     """Whether the archive's repository is sound, and what can be restored from it."""
     try:
         repository = archive_repository(job)
         if not repository.exists():
-            return Check("archive", False, "it has no repository yet", "does the backup agent run? redis-topologies status")
+            return BackupCheck("archive", False, "it has no repository yet", "does the backup agent run? redis-topologies status")
         _check_repository(repository, arguments)
         found = restorable(ArchiveRepository(repository, job.stack, job.owner).load().archives.values())
     except ToolkitError as error:
-        return Check("archive", False, str(error), "seconds from before may be lost; the next rewrite begins a new base")
+        return BackupCheck("archive", False, str(error), "seconds from before may be lost; the next rewrite begins a new base")
     if not found:
-        return Check("archive", False, "no second can be restored from it", "does the backup agent run? redis-topologies status")
+        return BackupCheck(
+            "archive", False, "no second can be restored from it", "does the backup agent run? redis-topologies status"
+        )
     since, until = (datetime.fromtimestamp(second, UTC).isoformat() for second in found[-1])
-    return Check("archive", True, f"its repository is sound and holds every second from {since} to {until}")
+    return BackupCheck("archive", True, f"its repository is sound and holds every second from {since} to {until}")
 
 
 def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> None:
@@ -180,15 +174,17 @@ def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> Non
         repository.run(*arguments, "--no-lock")
 
 
-def _newest(job: JobContext, complete: list[BackupEntry]) -> Check:
+def _newest(job: JobContext, complete: list[BackupEntry]) -> BackupCheck:
     if not complete:
-        return Check("newest", False, "there is no complete backup", "redis-topologies backup create")
+        return BackupCheck("newest", False, "there is no complete backup", "redis-topologies backup create")
     now = datetime.now(UTC)
     if is_ahead(complete[-1].at, now):
-        return Check(
+        return BackupCheck(
             "newest", False, f"the clock went back: {complete[-1].id} is dated later than now", "redis-topologies backup create"
         )
     age = (now - complete[-1].at).total_seconds()
     limit = job.settings.objectives.rpo_seconds
     text = f"{complete[-1].id} is {age:.0f} s old" + (f", backup.objectives.rpo_seconds is {limit:g}" if limit else "")
-    return Check("newest", limit is None or age <= limit, text, "redis-topologies backup create; is the schedule often enough?")
+    return BackupCheck(
+        "newest", limit is None or age <= limit, text, "redis-topologies backup create; is the schedule often enough?"
+    )

@@ -14,9 +14,11 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.rest_server import rest_request
 from topologies.backup.repository.restic import Repository
+from topologies.plural import plural
 from topologies.spec.fields.backup import REST
 
 HOSTS, ARCHIVE_HOSTS = "hosts", "archive-hosts"
@@ -59,12 +61,12 @@ def remove_abandoned_locks(job: JobContext, repository: Repository | None = None
             try:
                 is_gone = _remove_lock(repository, name)
             except OSError as error:  # restic names the holder if it matters
-                job.report({"event": "not unlocked", "reason": str(error)})
+                job.report(f"a lock of a killed job was not removed: {error}")
                 continue
             if is_gone:
                 del locks[name]
     if len(locks) < count:
-        job.report({"event": "unlocked", "locks": count - len(locks)})
+        job.report(f"removed {plural(count - len(locks), 'lock')} of a killed job")
     if locks:
         repository.unlock()
     for host in ended_hosts - set(locks.values()):

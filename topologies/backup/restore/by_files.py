@@ -7,15 +7,12 @@ new. The same command then does everything again.
 """
 
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from dataclasses import replace as replace_fields
-from functools import partial
-from typing import Any
 
-from topologies.backup.job.job_context import EXCHANGED
-from topologies.backup.job.run_job import StackBackups, run_job
-from topologies.backup.repository.catalogue import shard_file
+from topologies.backup.job.protocol import Exchange, WantedFile
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import (
     FilesDoNotFit,
@@ -25,8 +22,9 @@ from topologies.backup.restore.compatibility import (
     require_no_data,
 )
 from topologies.backup.restore.digest_check import compare_with_stack
-from topologies.backup.restore.exchange_files import TARGETS, VOLUME_CAPABILITIES
+from topologies.backup.restore.exchange_files import TARGETS
 from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_backup, start_nodes
+from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import open_nodes, telling_what_stays_closed
 from topologies.converge.converge import reach_shape
 from topologies.converge.return_to_shards import return_spare_replicas
@@ -36,6 +34,7 @@ from topologies.health.observation import ClusterView, Observation, observe
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import Containers
 from topologies.monitoring.operations import noted
+from topologies.progress import Report
 from topologies.reshard.journal import discard_restored
 from topologies.servers.capacity import Capacity, read_capacity
 from topologies.servers.closed_for_restore import is_given_up
@@ -43,11 +42,12 @@ from topologies.servers.node_connections import Fleet, Refused
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.restore_lock import restoring
+from topologies.waiting import wait_until
 
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
 """Far below the 380 MB/s that were measured: it only limits how long a load is waited for."""
 
-Report = Callable[[dict[str, Any]], None]
+__all__ = ["Report"]  # TRANSITION
 
 
 @dataclass
@@ -86,17 +86,20 @@ def restore_by_files(
     Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
     backup does not fit or is damaged, and what `restoring` raises.
     """
-    say = partial(_say, report)
     if access.inventory.is_on_hosts:
         raise FilesDoNotFit("the volumes of the nodes are on several machines")
-    with restoring(access.inventory.stack, within_up), noted(access.inventory, "restore"), telling_what_stays_closed(access, say):
+    with (
+        restoring(access.inventory.stack, within_up),
+        noted(access.inventory, "restore"),
+        telling_what_stays_closed(access, report),
+    ):
         return _restore(backups, access, manifest, replace, report, open_early, shard)
 
 
 def _restore(
     backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, open_early: bool, shard: int | None
 ) -> FileRestoreResult:  # fmt: skip
-    began, say = time.monotonic(), partial(_say, report)
+    began = time.monotonic()
     inventory, containers = access.inventory, Containers(access.inventory)
     observation = start_nodes(access, containers)
     files, nodes = _choose_files(manifest, observation, inventory, shard)
@@ -113,25 +116,19 @@ def _restore(
         close_for_backup(
             access, containers, nodes, manifest.id, lambda: _require_unchanged(access, manifest, shard, files, given_up)
         )
-        say("exchanging the files of the stopped nodes; if interrupted, run the same command again")
+        report("exchanging the files of the stopped nodes; if interrupted, run the same command again")
         containers.kill(inventory.sentinels)
         containers.kill(nodes)
 
-    def follow(event: dict[str, Any]) -> None:
-        if event.get("event") == EXCHANGED:
-            say("loading")
-            containers.start(primaries)
-        else:
-            report(event)
+    def start_primaries() -> None:
+        report("loading")
+        containers.start(primaries)
 
-    run_job(
-        _with_volumes(backups, access), "exchange", follow, stop_nodes,
-        wanted=[
-            {"node": name, "snapshot": one.snapshot, "file": shard_file(one.shard), "bytes": one.bytes, "sha256": one.sha256}
-            for name, one in files.items()
-        ],
-        aof=inventory.parameters["data"]["appendonly"] == "yes", emptied=[node.name for node in replicas], mark=manifest.id,
-    )  # fmt: skip
+    wanted = [WantedFile.of(name, record) for name, record in files.items()]
+    exchange = Exchange(
+        manifest.id, wanted, [node.name for node in replicas], inventory.parameters["data"]["appendonly"] == "yes"
+    )
+    run_job(_with_volumes(backups, access), exchange, report, on_prepared=stop_nodes, on_done=start_primaries)
     patience = ANSWER_SECONDS + max(one.bytes for one in files.values()) / SLOWEST_LOAD_BYTES_PER_SECOND
     result.keys = _await_loaded(access, files, patience)
     result.loaded_seconds = time.monotonic() - began
@@ -143,9 +140,9 @@ def _restore(
     if not open_early:
         _verify(result, manifest, access, report)  # before functions of other shards are copied to the restored ones
         result.verified_seconds = time.monotonic() - began
-    say("waiting for the replicas and sentinels")
+    report("waiting for the replicas and sentinels")
     with Fleet(access) as fleet:
-        _, observation = reach_shape(fleet, access, say)
+        _, observation = reach_shape(fleet, access, report)
     if shard is None:
         discard_restored(access)  # a primary may refuse writes until it has replicas, and until the sentinels know it
     result.redundant_seconds = time.monotonic() - began
@@ -154,12 +151,8 @@ def _restore(
     open_nodes(access, containers, nodes)
     if not open_early:
         result.open_seconds = time.monotonic() - began
-    return_spare_replicas(access, observation, say)
+    return_spare_replicas(access, observation, report)
     return result
-
-
-def _say(report: Report, text: str) -> None:
-    report({"event": "phase", "text": text})
 
 
 # ---- before anything is changed ---------------------------------------------------------------------------------------------
@@ -219,7 +212,7 @@ def _require_unchanged(
 def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
     """The backups as a job sees them that works in the target's network, with the volumes of its data nodes."""
     volumes = {f"{TARGETS}/{node.name}": node.volume for node in access.inventory.data_nodes}
-    return replace_fields(backups, access=access, volumes=volumes, capabilities=VOLUME_CAPABILITIES)
+    return replace_fields(backups, access=access, volumes=volumes)
 
 
 # ---- after the files were exchanged -----------------------------------------------------------------------------------------
@@ -230,19 +223,21 @@ def _await_loaded(access: Access, files: Mapping[str, ShardRecord], seconds: flo
 
     Raises CheckFailed when one comes back as something else than a primary with data.
     """
-    deadline = time.monotonic() + seconds
+    loaded: dict[str, Mapping[str, str]] = {}
     with Fleet(access, [access.inventory.node(name) for name in files]) as fleet:
-        while True:
+
+        def missing() -> str:
             answers = fleet.each(lambda link: info_fields(text(link.ask("INFO"))))
-            loaded = {name: one for name, one in answers.items() if not isinstance(one, ToolkitError) and one["loading"] == "0"}
-            if len(loaded) == len(files):
-                break
-            if time.monotonic() > deadline:
-                waiting = ", ".join(
-                    f"{name}: {one if isinstance(one, ToolkitError) else 'loading'}" for name, one in answers.items()
-                )
-                raise CheckFailed(f"after {seconds:.0f} s not all nodes have loaded their files ({waiting})")
-            time.sleep(POLL_SECONDS)
+            loaded.clear()
+            loaded.update(
+                {name: info for name, info in answers.items() if not isinstance(info, ToolkitError) and info["loading"] == "0"}
+            )
+            waiting = {name: answer for name, answer in answers.items() if name not in loaded}
+            return ", ".join(
+                f"{name}: {answer if isinstance(answer, ToolkitError) else 'loading'}" for name, answer in waiting.items()
+            )
+
+        wait_until("all nodes to load their files", missing, round(seconds), POLL_SECONDS)
     keys = {}
     for name, fields in loaded.items():
         if fields["role"] != "master":
@@ -260,13 +255,13 @@ def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: fl
     """
     cluster = access.inventory.cluster
     seconds += 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # the others forgive a failure after two of these
-    deadline = time.monotonic() + seconds
-    while waiting := not_serving(observe(access), primaries):
-        if time.monotonic() > deadline:
-            raise CheckFailed(
-                f"after {seconds:.0f} s the cluster does not accept {', '.join(waiting)}; see redis-topologies status"
-            )
-        time.sleep(POLL_SECONDS)
+    wait_until(
+        "the cluster to accept the restored primaries",
+        lambda: ", ".join(not_serving(observe(access), primaries)),
+        round(seconds),
+        POLL_SECONDS,
+        remedy=f"see `redis-topologies status --stack {access.inventory.stack}`",
+    )
 
 
 def not_serving(observation: Observation, primaries: Collection[NodeEntry]) -> list[str]:
@@ -286,7 +281,7 @@ def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, repor
 
     Data that cannot be read to the end does not keep the stack closed: the files have the checksums of the catalogue.
     """
-    report({"event": "phase", "text": "comparing digests" if manifest.digest else "the catalogue has no digest to compare with"})
+    report("comparing digests" if manifest.digest else "the catalogue has no digest to compare with")
     try:
         present = assign_files(manifest, observe(access), access.inventory)  # there may have been a failover
         files = {name: shard for name, shard in present.items() if shard in result.files.values()}

@@ -5,24 +5,24 @@ needs as much memory as the largest of them.
 """
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from functools import reduce
 from operator import add
-from typing import Any
 
-from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.job.protocol import Record
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import engine_problem
 from topologies.backup.restore.extract import extracted
+from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import Comparison, Digest, boundaries_from, compare, compare_until_certain, of_data
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, InvalidInput, Undetermined
 from topologies.plural import plural
+from topologies.progress import Report
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import alone
-
-Report = Callable[[dict[str, Any]], None]
 
 
 def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Digest:
@@ -34,7 +34,7 @@ def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifes
     """
     if problem := engine_problem(manifest, inventory):
         raise InvalidInput(f"the data of backup {manifest.id} was not compared: {problem}")
-    with alone(backups.stack, "digest", lambda text: report({"event": "phase", "text": text})):
+    with alone(backups.stack, "digest", report):
         return _verify_digest(backups, inventory.engine.image, manifest, report)
 
 
@@ -48,24 +48,20 @@ def _verify_digest(backups: StackBackups, image: str, manifest: Manifest, report
         if comparison and comparison.certain:
             require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
     except (InvalidInput, CheckFailed) as error:
-        _record(backups, manifest, "verification", "failed", {"reason": str(error)})
+        run_job(backups, Record(manifest.id, "verification", "failed", {"reason": str(error)}))
         raise CheckFailed(f"backup {manifest.id} is damaged: {error}") from None
     if comparison is None or not comparison.equal:  # a digest of an earlier release may have been read while keys expired
         parts = {name: digest.to_data() for name, digest in shards.items()}
-        _record(backups, manifest, "digest", "passed", {**found.to_data(), "shards": parts})
+        run_job(backups, Record(manifest.id, "digest", "passed", {**found.to_data(), "shards": parts}))
     return found
 
 
 def _digest(
     backups: StackBackups, image: str, manifest: Manifest, shard: ShardRecord, boundaries: tuple[int, ...], report: Report
 ) -> Digest:
-    report({"event": "phase", "text": f"shard {shard.shard}: loading it into a scratch server and reading its digest"})
+    report(f"shard {shard.shard}: loading it into a scratch server and reading its digest")
     with extracted(backups, manifest, [shard], report) as (content,):
         return digest_snapshot(content, image, backups.stack, boundaries)
-
-
-def _record(backups: StackBackups, manifest: Manifest, kind: str, state: str, content: dict[str, Any]) -> None:
-    run_job(backups, "record", kind=kind, backup=manifest.id, state=state, content=content)
 
 
 def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str, ShardRecord]) -> Comparison | None:

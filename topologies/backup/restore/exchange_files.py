@@ -10,20 +10,20 @@ import os
 import shutil
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any
+from typing import IO
 
+from topologies.backup.job.protocol import Transfer, WantedFile, Watch
 from topologies.backup.repository.restic import Repository
+from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, Unreachable
+from topologies.progress import Report
 from topologies.servers.closed_for_restore import FILE as CLOSED_FILE
 
 TARGETS = Path("/target")
 """The data volume of each node is mounted below it, under the node's name."""
-VOLUME_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER")
-"""What a job needs to write to volumes that belong to the server's user."""
 RESTORED = "restored"
 """With this file, a node starts once without asking others who is primary: they are all stopped (topologies/node/role.sh)."""
 NEW_FILES, OLD_FILES = "restore.part", "replaced.part"
@@ -39,28 +39,11 @@ SYNC_BYTES = 32 << 20
 WIDTH = 4
 """Files that are fetched at the same time."""
 
-Report = Callable[[dict[str, object]], None]
-
-
-@dataclass(frozen=True)
-class WantedFile:
-    """One file of the repository for one node."""
-
-    node: str
-    snapshot: str
-    file: str
-    bytes: int
-    sha256: str
-
-    @classmethod
-    def parse(cls, data: Mapping[str, Any]) -> "WantedFile":
-        return cls(data["node"], data["snapshot"], data["file"], int(data["bytes"]), data["sha256"])
-
 
 def fetch(
-    repository: Repository, wanted: Sequence[WantedFile], aof: bool, report: Report, targets: Path = TARGETS
-) -> dict[str, float]:  # fmt: skip
-    """Write the files beside the old ones; returns the seconds that it took by node.
+    repository: Repository, wanted: Sequence[WantedFile], aof: bool, report: Report, watch: Watch, targets: Path = TARGETS
+) -> None:
+    """Write the files beside the old ones.
 
     Raises CheckFailed when a file is not the one that was stored, Unreachable when a disk is too small; nothing is left then.
     """
@@ -69,9 +52,10 @@ def fetch(
     try:
         _require_room(wanted, targets)
         with ThreadPoolExecutor(WIDTH, thread_name_prefix="fetch") as pool:
-            jobs = {one.node: pool.submit(_fetch, repository, one, aof, targets / one.node, stopping, report) for one in wanted}
+            jobs = [pool.submit(_fetch, repository, one, aof, targets / one.node, stopping, report, watch) for one in wanted]
             try:
-                return {name: job.result() for name, job in jobs.items()}
+                for job in jobs:
+                    job.result()
             except OSError as error:
                 stopping.set()
                 raise Unreachable(f"the files of the backup cannot be written: {error.strerror}; nothing was replaced") from None
@@ -126,8 +110,8 @@ def _require_room(wanted: Sequence[WantedFile], targets: Path) -> None:
 
 
 def _fetch(
-    repository: Repository, wanted: WantedFile, aof: bool, folder: Path, stopping: threading.Event, report: Report
-) -> float:
+    repository: Repository, wanted: WantedFile, aof: bool, folder: Path, stopping: threading.Event, report: Report, watch: Watch
+) -> None:
     """Write the new files of a node beside its old ones."""
     began = time.monotonic()
     new = folder / NEW_FILES
@@ -135,7 +119,7 @@ def _fetch(
     inner.mkdir(parents=True)
     target = inner / (AOF_BASE if aof else RDB)
     with target.open("wb") as file:
-        size, digest = _copy(repository, wanted, file, stopping, report)
+        size, digest = _copy(repository, wanted, file, stopping, watch)
     if (size, digest) != (wanted.bytes, wanted.sha256):
         stopping.set()
         raise CheckFailed(
@@ -147,12 +131,11 @@ def _fetch(
         _write(inner / AOF_MANIFEST, f"file {AOF_BASE} seq 1 type b\nfile {AOF_FIRST} seq 1 type i\n", folder)
     for path in (new, inner, target):
         _give_to_owner_of(folder, path)
-    report({"event": "fetched", "node": wanted.node, "bytes": size, "seconds": time.monotonic() - began})
-    return time.monotonic() - began
+    report(f"{wanted.node}: {format_bytes(size)} in {time.monotonic() - began:.1f} s")
 
 
 def _copy(
-    repository: Repository, wanted: WantedFile, file: IO[bytes], stopping: threading.Event, report: Report
+    repository: Repository, wanted: WantedFile, file: IO[bytes], stopping: threading.Event, watch: Watch
 ) -> tuple[int, str]:
     """Write a file of the repository to the disk; returns its size and SHA-256."""
     digest, size, synced, reported = hashlib.sha256(), 0, 0, time.monotonic()
@@ -170,7 +153,7 @@ def _copy(
                 syncing, synced = beside.submit(os.fdatasync, file.fileno()), size
             if time.monotonic() - reported > PROGRESS_SECONDS:
                 reported = time.monotonic()
-                report({"event": "progress", "node": wanted.node, "bytes": size, "of": wanted.bytes})
+                watch(Transfer(wanted.node, size, wanted.bytes))
         if syncing is not None:
             syncing.result()
     file.flush()

@@ -3,18 +3,20 @@
 Its nodes are closed to applications from their first moment, because what an empty node accepts before the restore would be lost.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
-from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.job.protocol import Show
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.into_running_stack import restore
+from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import NOT_EMPTY, close_empty_volume, open_nodes
 from topologies.errors import CheckFailed, HoldsData
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access
@@ -36,21 +38,16 @@ def close_new_nodes(image: str, volumes: Mapping[str, str], source: Mapping[str,
             raise CheckFailed(f"volume {volume} cannot be closed to applications before the restore: {problem}")
 
 
-def restore_new_stack(access: Access, source: Mapping[str, str], report: Callable[[str], None]) -> str:
+def restore_new_stack(access: Access, source: Mapping[str, str], report: Report) -> str:
     """Restore the backup that a spec's `restore_from` names; returns its id.
 
     A stack that has data already, because it adopted kept volumes, is left as it is.
     """
-    settings = BackupSettings(repository=source["repository"], ca=access.inventory.spec["backup"].get("ca"))
+    settings = BackupSettings(repository=source["repository"], ca=access.inventory.declared.backup.ca)
     backups = StackBackups(source["stack"], settings, access)
-    manifest = Manifest.model_validate(run_job(backups, "show", backup=source["backup"], to_restore=True))
-
-    def tell(event: dict[str, Any]) -> None:
-        if event.get("event") == "phase":
-            report(str(event["text"]))
-
+    manifest: Manifest = run_job(backups, Show(source["backup"], to_restore=True))
     try:
-        restored = restore(backups, access, manifest, replace=False, report=tell, within_up=True)
+        restored = restore(backups, access, manifest, replace=False, report=report, within_up=True)
     except HoldsData as error:
         new = [node.name for node in observe(access).closed_nodes if node.closed_for == backup_to_come(source["stack"])]
         open_nodes(access, Containers(access.inventory), [access.inventory.node(name) for name in new])

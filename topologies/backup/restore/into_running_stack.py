@@ -1,14 +1,15 @@
 """Restores a backup into a running stack: by exchanging files when the shards are the same, else key by key."""
 
-from topologies.backup.job.run_job import StackBackups
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_copy import restore_by_copy
-from topologies.backup.restore.by_files import FileRestoreResult, Report, restore_by_files
+from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
+from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.stack.inventory import Access
 from topologies.stack.restore_lock import restoring
 
@@ -24,7 +25,7 @@ def restore(
     except FilesDoNotFit as error:
         if shard is not None:
             raise
-        report({"event": "phase", "text": f"{error}: copying every key to the shard where it belongs"})
+        report(f"{error}: copying every key to the shard where it belongs")
     return restore_by_copy(backups, access, manifest, replace, report, within_up)
 
 

@@ -1,6 +1,5 @@
 """Gets the nodes of a running stack ready for other data: all of them run, and then they are closed to applications."""
 
-import time
 from collections.abc import Callable, Collection
 from contextlib import ExitStack
 
@@ -11,6 +10,7 @@ from topologies.health.observation import Observation, observe
 from topologies.hosts.node_containers import Containers
 from topologies.reshard.journal import no_moves
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.waiting import Wait
 
 ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.05
@@ -23,7 +23,7 @@ def start_nodes(access: Access, containers: Containers) -> Observation:
     """
     inventory = access.inventory
     containers.start(inventory.data_nodes)
-    deadline = time.monotonic() + ANSWER_SECONDS
+    wait = Wait("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
     while True:
         observation = observe(access)
         states = [observation.of(node.name) for node in inventory.data_nodes]
@@ -31,10 +31,8 @@ def start_nodes(access: Access, containers: Containers) -> Observation:
         if not waiting and serving_primaries(observation, inventory):
             open_unchanged_nodes(access, containers, observation)
             return observation
-        if time.monotonic() > deadline:
-            reason = "; ".join(waiting) or "it has no primary"
+        if not wait.pause(reason := "; ".join(waiting) or "it has no primary"):
             raise Unreachable(f"stack {inventory.stack} cannot take a backup now: {reason}. Nothing was changed")
-        time.sleep(POLL_SECONDS)
 
 
 def close_for_backup(

@@ -7,8 +7,8 @@ from typing import Any
 
 import yaml
 
-from topologies.backup.job.run_job import StackBackups
 from topologies.backup.repository.manifest import Manifest
+from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.hosts.docker_client import docker_client
 from topologies.paths import PROJECT_FOLDER
@@ -19,7 +19,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import other_project, pulumi, stack_config
 from topologies.stack.inventory import Inventory
-from topologies.temporary_stack import NOT_COPIED
+from topologies.throwaway.isolation import LEFT_OUT
 
 
 def require_shards(inventory: Inventory, shards: int) -> None:
@@ -55,7 +55,7 @@ def spec_of(manifest: Manifest, backups: StackBackups, shards: int, stack: str) 
 
     Raises InvalidInput when there can be no such cluster, CheckFailed when the data does not fit into it.
     """
-    kept = {name: value for name, value in manifest.spec.items() if name not in (*NOT_COPIED, "sentinel")}
+    kept = {name: value for name, value in manifest.spec.items() if name not in (*LEFT_OUT, "objectives", "sentinel")}
     source = {"stack": manifest.stack, "backup": manifest.id, "repository": backups.settings.repository}
     spec = Spec.model_validate({**kept, "topology": "cluster", "shards": shards, "restore_from": source})
     if problems := check(spec, stack).problems:

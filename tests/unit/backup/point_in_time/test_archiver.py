@@ -8,9 +8,11 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import inventory
-from topologies.backup.job.job_context import BackupHome, JobContext
+from topologies.backup.job.job_context import JobContext
+from topologies.backup.job.protocol import JobSetup
 from topologies.backup.point_in_time import archiver as module
 from topologies.backup.point_in_time.archiver import STATE, archive_repository
+from topologies.backup.repository.home import BackupHome
 from topologies.errors import Unreachable
 from topologies.spec.fields.backup import BackupSettings
 
@@ -22,7 +24,7 @@ def work(folder: Path, repository: str = "rest:https://host:8000/") -> Any:
         "inventory": inventory("standalone").model_dump(mode="json"),
         "passwords": {"backup": "secret"},
     }
-    return module.ArchiveWorker(JobContext(told, BackupHome(folder), lambda _: None), lambda _: None)
+    return module.ArchiveWorker(JobContext(JobSetup.model_validate(told), BackupHome(folder), lambda _: None), lambda _: None)
 
 
 def _refuse() -> None:

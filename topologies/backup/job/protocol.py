@@ -1,0 +1,293 @@
+"""What a caller and a backup job in a container say to each other, as one line of JSON each.
+
+The caller sends the code, a `JobSetup` and one `Request`. The job answers with `Message`s and ends with `Done` or `Failed`.
+Both sides always run the same release.
+"""
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, ClassVar, Generic, Literal, TypeVar, get_args
+
+from pydantic import BaseModel, ConfigDict, Field, TypeAdapter
+
+from topologies.backup.point_in_time.restore_plan import NodeArchive
+from topologies.backup.repository.catalogue import shard_file
+from topologies.backup.repository.manifest import Manifest, ShardRecord
+from topologies.spec.fields.backup import BackupSettings
+from topologies.stack.inventory import Inventory
+
+R = TypeVar("R")
+
+
+class JobSetup(BaseModel):
+    """The stack that a job or the agent works for. Without `inventory` it is not up."""
+
+    model_config = ConfigDict(frozen=True, hide_input_in_errors=True)
+
+    stack: str
+    stack_owner: str = ""
+    """Empty when only the key of the backups is known."""
+    settings: BackupSettings
+    time_zone_rules: str | None = None
+    inventory: Inventory | None = None
+    passwords: dict[str, str] = Field(default_factory=dict, repr=False)
+
+    @property
+    def users(self) -> dict[str, str]:
+        return self.inventory.users.get("data", {}) if self.inventory else {}
+
+
+class Request(Generic[R]):
+    """What a job is asked to do; `R` is its result. `main.HANDLERS` has the function for each."""
+
+    is_background: ClassVar[bool] = False
+    """Runs at low CPU priority. Somebody waits for the others, above all for a restore."""
+    locks_repository: ClassVar[bool] = False
+    operation: ClassVar[str] = ""
+    """The name under which monitoring shows it while it runs."""
+
+    @classmethod
+    def result_type(cls) -> Any:
+        return get_args(vars(cls)["__orig_bases__"][0])[0]
+
+
+# ---- results ----------------------------------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class BackupSummary:
+    """A row of `backup list`. What only the manifest knows is None without one."""
+
+    id: str
+    state: str
+    at: str
+    verified: str | None
+    rehearsed: str | None
+    digest: str | None = None
+    shards: int | None = None
+    keys: int | None = None
+    bytes: int | None = None
+    skew_seconds: float | None = None
+    consistent: bool | None = None
+    engine: str | None = None
+    topology: str | None = None
+    reason: str | None = None
+
+
+@dataclass(frozen=True)
+class Verification:
+    id: str
+    bytes: int
+    seconds: float
+
+
+@dataclass(frozen=True)
+class BackupCheck:
+    """`hint` says what to do when it is not `ok`."""
+
+    name: str
+    ok: bool
+    text: str
+    hint: str = ""
+
+
+@dataclass(frozen=True)
+class PruneDecision:
+    id: str
+    state: str
+    keep: bool
+    reasons: list[str]
+
+
+@dataclass(frozen=True)
+class KeyOrigin:
+    """The backups that an exported key opens."""
+
+    stack: str
+    repository: str
+    ca: str | None
+
+
+# ---- requests ---------------------------------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Create(Request[Manifest]):
+    is_background = locks_repository = True
+    operation = "backup"
+
+
+@dataclass(frozen=True)
+class ListBackups(Request[list[BackupSummary]]):
+    pass
+
+
+@dataclass(frozen=True)
+class Show(Request[Manifest]):
+    backup: str
+    to_restore: bool = False
+    """Refuse a damaged backup."""
+
+
+@dataclass(frozen=True)
+class Verify(Request[Verification]):
+    is_background = locks_repository = True
+    operation = "verification"
+    backup: str
+
+
+@dataclass(frozen=True)
+class Check(Request[list[BackupCheck]]):
+    is_background = locks_repository = True
+    read_data: bool
+
+
+@dataclass(frozen=True)
+class Prune(Request[list[PruneDecision]]):
+    is_background = locks_repository = True
+    dry_run: bool
+
+
+@dataclass(frozen=True)
+class Record(Request[None]):
+    """Store an outcome in the catalogue."""
+
+    locks_repository = True
+    backup: str
+    kind: Literal["verification", "digest", "rehearsal"]
+    state: Literal["passed", "failed"]
+    content: dict[str, Any]
+
+
+@dataclass(frozen=True)
+class LastRehearsal(Request[float | None]):
+    """Returns its Unix time."""
+
+
+@dataclass(frozen=True)
+class StoreSecret(Request[bool]):
+    """Returns whether a former password was replaced, and kept."""
+
+    name: str
+    value: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class ExportKey(Request[str]):
+    passphrase: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class ImportKey(Request[KeyOrigin]):
+    key: str
+    passphrase: str = field(repr=False)
+    replace: bool = False
+
+
+@dataclass(frozen=True)
+class WantedFile:
+    """A file of the repository. `node` names the server that will load it, and the folder that it is written to."""
+
+    node: str
+    snapshot: str
+    file: str
+    bytes: int
+    sha256: str
+
+    @classmethod
+    def of(cls, node: str, shard: ShardRecord) -> "WantedFile":
+        return cls(node, shard.snapshot, shard_file(shard.shard), shard.bytes, shard.sha256)
+
+
+@dataclass(frozen=True)
+class Exchange(Request[None]):
+    """Write files beside those of the nodes, send `Prepared`, then swap them in and remove the data of the `emptied` nodes."""
+
+    backup: str
+    wanted: list[WantedFile]
+    emptied: list[str]
+    aof: bool
+
+
+@dataclass(frozen=True)
+class Extract(Request[None]):
+    """Write snapshots onto the volume for scratch servers. The backup that is named by `restoring` is not pruned for a while."""
+
+    is_background = True
+    wanted: list[WantedFile]
+    restoring: str | None = None
+
+
+@dataclass(frozen=True)
+class ListArchives(Request[dict[str, list[NodeArchive]]]):
+    """Returns the archives of the nodes of all stacks with this name, by owner id."""
+
+
+@dataclass(frozen=True)
+class ExtractMoment(Request[None]):
+    """Write the append-only files of a second onto the volume for scratch servers: sizes and texts by file name."""
+
+    owner: str
+    wanted: dict[str, int]
+    bases: list[str]
+    manifests: dict[str, str]
+
+
+# ---- messages of the job ----------------------------------------------------------------------------------------------------
+
+
+class Message:
+    pass
+
+
+@dataclass(frozen=True)
+class Line(Message):
+    """For the caller's `Report`."""
+
+    text: str
+
+
+@dataclass(frozen=True)
+class Transfer(Message):
+    """How far the snapshot of a shard or node is. `total` may be an estimate."""
+
+    name: str
+    bytes: int
+    total: int
+
+
+Watch = Callable[[Transfer], None]
+
+
+@dataclass(frozen=True)
+class Heartbeat(Message):
+    """Sent all the time, so that the caller notices a job that hangs."""
+
+
+@dataclass(frozen=True)
+class Prepared(Message):
+    """The job changes nothing until the caller answers with a line."""
+
+
+@dataclass(frozen=True)
+class Done(Message):
+    result: Any
+
+
+@dataclass(frozen=True)
+class Failed(Message):
+    message: str
+    exit_code: int
+
+
+def encode(value: Request[Any] | Message) -> bytes:
+    return json.dumps([type(value).__name__, TypeAdapter(type(value)).dump_python(value, mode="json")]).encode() + b"\n"
+
+
+def decode(line: bytes, base: type[R]) -> R:
+    """The `Request` or `Message` in a line. Raises ValueError for any other line."""
+    match json.loads(line):
+        case [str(name), fields] if kind := {kind.__name__: kind for kind in base.__subclasses__()}.get(name):
+            return TypeAdapter(kind).validate_python(fields)
+    raise ValueError(f"not a {base.__name__}")
