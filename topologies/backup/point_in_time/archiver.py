@@ -16,14 +16,17 @@ from functools import partial
 from typing import Any
 
 from topologies.backup.agent.retries import Retry
-from topologies.backup.job.job_context import ARCHIVE_BEGINS, LOCAL, JobContext, require_new
+from topologies.backup.docker_objects import LOCAL
+from topologies.backup.job.job_context import JobContext, require_new
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NodeFollower, locked
 from topologies.backup.point_in_time.upload import Uploader
+from topologies.backup.repository.home import ARCHIVE_BEGINS
 from topologies.backup.repository.rest_server import find_archive
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.stale_locks import ARCHIVE_HOSTS, job_is_alive, remove_abandoned_locks
 from topologies.errors import Busy, ExitCode, ToolkitError
+from topologies.progress import Report
 
 STATE = "archive.json"
 """In the agent's home: what `status` tells of the archive."""
@@ -35,8 +38,6 @@ STORE_SECONDS, REST, LONGEST_REST = 2.0, 2, 5.0
 of a busy machine; at most LONGEST_REST seconds."""
 CACHE = "archive-cache"
 
-Log = Callable[[dict[str, Any]], None]
-
 
 def archive_repository(job: JobContext) -> Repository:
     """The archive's own repository, beside that of the backups and with the same password. Raises Unreachable."""
@@ -44,7 +45,7 @@ def archive_repository(job: JobContext) -> Repository:
 
 
 @contextmanager
-def archiving(job: JobContext, log: Log) -> Iterator[None]:
+def archiving(job: JobContext, log: Report) -> Iterator[None]:
     """Archive from now on, beside whatever else the agent does."""
     work = ArchiveWorker(job, log)
     with job_is_alive(job.home, hosts=ARCHIVE_HOSTS):
@@ -64,7 +65,7 @@ def _whole(lane: Callable[[], None]) -> None:
 class ArchiveWorker:
     """The three threads, and what went wrong last in each kind of work."""
 
-    def __init__(self, job: JobContext, log: Log) -> None:
+    def __init__(self, job: JobContext, log: Report) -> None:
         self._job, self._log = job, log
         self._access = job.access()
         self._problems: dict[str, list[str]] = {}
@@ -175,7 +176,7 @@ class ArchiveWorker:
 
     def _tell(self, lane: str, problems: list[str]) -> None:
         if problems != self._problems.get(lane, []):
-            self._log({"event": "archive", "lane": lane, "problems": problems})
+            self._log(f"archive ({lane}): {'; '.join(problems) or 'no problems'}")
         self._problems[lane] = problems
 
     def _note(self) -> None:

@@ -3,24 +3,26 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.job.protocol import ExtractMoment, ListArchives
+from topologies.backup.job.run_job import run_job
 from topologies.backup.point_in_time.restore_plan import (
     NodeArchive,
     NodeRestorePlan,
     StackRestorePlan,
     choose_archive,
-    of_data,
     plan_stack,
     write_manifest,
 )
 from topologies.backup.point_in_time.segments import wanted
-from topologies.backup.restore.extract import Report, temporary_volume, writer
+from topologies.backup.restore.extract import temporary_volume, writer
+from topologies.backup.stack_backups import StackBackups
 from topologies.data.scratch_content import AOF_MANIFEST, FilesOnVolume
+from topologies.progress import Report
 
 
 def archived(backups: StackBackups) -> dict[str, list[NodeArchive]]:
     """Everything that the repository has of the nodes of stacks with this name, by owner id; first that of this very stack."""
-    found = {owner: [of_data(one) for one in archives] for owner, archives in run_job(backups, "archive").items()}
+    found = run_job(backups, ListArchives())
     return dict(sorted(found.items(), key=lambda one: one[0] != backups.owner))
 
 
@@ -35,19 +37,12 @@ def extracted_moment(
     known = archived(backups)
     owner = choose_archive(known, backups.owner, at) if owner is None else owner
     if known and owner != backups.owner:
-        report(
-            {
-                "event": "phase",
-                "text": f"reading the archive of another stack called {backups.stack} (owner {owner or 'unknown'})",
-            }
-        )
+        report(f"reading the archive of another stack called {backups.stack} (owner {owner or 'unknown'})")
     plan = plan_stack(known.get(owner, []), at)
     bases = [f"{node.folder}/{node.base.name}" for node in plan.nodes]
     manifests = {f"{node.folder}/{AOF_MANIFEST}": write_manifest(node) for node in plan.nodes}
     with temporary_volume(backups.stack, report) as volume:
-        run_job(
-            writer(backups, volume), "extract-moment", report, owner=owner, wanted=wanted(plan), bases=bases, manifests=manifests
-        )
+        run_job(writer(backups, volume), ExtractMoment(owner, wanted(plan), bases, manifests), report)
         yield plan, [_content(node, volume) for node in plan.nodes]
 
 

@@ -5,18 +5,18 @@ The stack is closed to applications from before the first change until its data 
 
 from collections.abc import Callable, Sequence
 
-from topologies.backup.job.run_job import StackBackups
 from topologies.backup.repository.manifest import Manifest
-from topologies.backup.restore.by_files import Report
 from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.extract import extracted
 from topologies.backup.restore.prepare_nodes import close_for_backup, start_nodes
+from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
 from topologies.data.copy.copy_snapshots import CopyResult, Say, copy_into_stack, ignore
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.scratch_content import Content
 from topologies.hosts.node_containers import Containers
 from topologies.monitoring.operations import noted
+from topologies.progress import Report
 from topologies.reshard.journal import discard_restored
 from topologies.servers.closed_for_restore import is_given_up
 from topologies.stack.inventory import Access
@@ -28,13 +28,9 @@ def restore_by_copy(
 ) -> CopyResult:
     """Make the stack of `access` hold what the backup holds; raises what `copy_into_closed_stack` raises."""
     require_restorable(manifest, access.inventory)
-
-    def say(text: str) -> None:
-        report({"event": "phase", "text": text})
-
-    say("reading the backup out of the repository")
+    report("reading the backup out of the repository")
     with extracted(backups, manifest, manifest.shards, report, restoring=True) as contents:
-        return copy_into_closed_stack(access, contents, replace, manifest.id, say, within_up=within_up)
+        return copy_into_closed_stack(access, contents, replace, manifest.id, report, within_up=within_up)
 
 
 def copy_into_closed_stack(
