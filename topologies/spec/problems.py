@@ -92,6 +92,7 @@ class SpecFindings:
 
     problems: tuple[SpecFinding, ...] = ()
     warnings: tuple[SpecFinding, ...] = ()
+    notes: tuple[str, ...] = ()
 
     def raise_if_invalid(self, source: str) -> None:
         """Raise InvalidInput with every problem at once; `source` is what was read, for example a file."""

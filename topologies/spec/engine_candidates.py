@@ -1,0 +1,58 @@
+"""The versions and images that a new stack gets, best first. `hosts/engine_choice.py` takes the first that can be had."""
+
+import os
+from collections.abc import Iterator
+
+from topologies.errors import InvalidInput
+from topologies.spec.engine_versions import TESTED, Release, release, version_notes
+from topologies.spec.fields.engine import EngineSpec
+from topologies.spec.fields.stack import Spec
+
+DEFAULT_ENGINES = "REDIS_TOPOLOGIES_DEFAULT_ENGINES"
+"""Environment variable, such as `redis-8.0,valkey-8.1`: what new stacks get in place of the newest version."""
+BUILD_IMAGES = "REDIS_TOPOLOGIES_BUILD_IMAGES"
+"""Environment variable: with 1, new stacks get images built from packages even where a registry answers."""
+OFFICIAL_REPOSITORIES = {"redis": "redis", "valkey": "valkey/valkey"}
+BUILT_REPOSITORY = "redis-topologies/node"
+
+
+def official_image(server: Release) -> str:
+    return f"{OFFICIAL_REPOSITORIES[server.name]}:{server.version}"
+
+
+def built_image(server: Release) -> str:
+    return f"{BUILT_REPOSITORY}:{server.name}-{server.version}"
+
+
+def candidate_images(server: Release) -> tuple[str, ...]:
+    wants_built = os.environ.get(BUILD_IMAGES, "").lower() not in ("", "0", "no", "false")
+    return (built_image(server),) if wants_built else (official_image(server), built_image(server))
+
+
+def candidate_releases(engine: EngineSpec) -> tuple[Release, ...]:
+    """Raises InvalidInput when DEFAULT_ENGINES names something that is not tested."""
+    allowed = tuple(release(engine.name, version) for version in engine.versions)
+    tested = {f"{known.name}-{known.version}": known for known in TESTED}
+    named = os.environ.get(DEFAULT_ENGINES, "").replace(",", " ").split()
+    if unknown := [name for name in named if name not in tested]:
+        raise InvalidInput(f"{DEFAULT_ENGINES} names {unknown[0]}, which is not a tested engine; use some of {', '.join(tested)}")
+    return tuple(tested[name] for name in named if tested[name] in allowed) or allowed
+
+
+def as_new_stack(spec: Spec) -> Spec:
+    """The spec with the first candidate, for showing a plan without asking Docker."""
+    if spec.engine.image:
+        return spec
+    server = candidate_releases(spec.engine)[0]
+    return spec.model_copy(update={"engine": spec.engine.with_fields(version=server.version, image=candidate_images(server)[0])})
+
+
+def planning_notes(engine: EngineSpec) -> Iterator[str]:
+    """What a plan that was made without Docker cannot know, and what is to say about its version."""
+    if engine.image and engine.is_version_open:
+        yield f"`up` reads the version from the image {engine.image}; this plan assumes {engine.version}"
+        return
+    server = candidate_releases(engine)[0]
+    if engine.is_version_open:
+        yield f"a new stack gets {server} if this machine can pull or build it; an existing stack keeps its version and image"
+    yield from version_notes(server.name, server.version)
