@@ -16,7 +16,7 @@ from topologies.spec.field_paths import listed, near
 from topologies.spec.fields.stack import Spec
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.problems import SpecFinding, SpecFindings
-from topologies.spec.spellings import SHORTHANDS, standard_spelling, with_minor_version
+from topologies.spec.spellings import SHORTHANDS, standard_spelling
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
 
 LONGEST_FILE = 1024 * 1024
@@ -69,7 +69,7 @@ def spec_from_data(data: Mapping[str, Any], source: str, stack: str) -> Spec:
 
 
 def _checked(document: YamlDocument, stack: str) -> Loaded:
-    spec, refused, wrong_fields = _validate(with_minor_version(document.data))
+    spec, refused, wrong_fields = _validate(document.data)
     found = SpecFindings(problems=(*document.problems, *refused))
     if spec is not None:
         checked = check(spec, stack)
