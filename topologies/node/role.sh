@@ -227,6 +227,6 @@ write_identity() {
         printf 'stack=%s\ntopology=%s\nnode=%s\nshards=%s\nengine=%s\nversion=%s\ndatabases=%s\nindex=%s\n' \
             "$STACK" "$TOPOLOGY" "$NODE" "$SHARDS" "$ENGINE" "${version%% *}" "${databases:-$default}" "${INDEX:-}"
         sed -n 's/^maxmemory /maxmemory=/p' "$shared/declared.conf"
-        printf 'persistence=%s\n' "$(declared_persistence)"
+        printf 'persistence=%s\nimage=%s\nmodules=%s\n' "$(declared_persistence)" "${IMAGE:-}" "${MODULES:-}"
     )"
 }

@@ -111,6 +111,8 @@ def _node_env(plan: Plan, node: PlannedNode) -> str:
         "KIND": node.kind,
         "TOPOLOGY": spec.topology,
         "ENGINE": spec.engine.name,
+        "IMAGE": plan.image,
+        "MODULES": ",".join(spec.engine.modules or ()),
         "SHARDS": spec.shard_count,
         "INDEX": plan.index,
         "ADDRESS": node.announced_address,

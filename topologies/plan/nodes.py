@@ -11,6 +11,8 @@ from typing import Literal
 from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
+from topologies.spec.engine_candidates import built_image
+from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import LimitsSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import (
@@ -28,6 +30,8 @@ Kind = Literal["data", "sentinel"]
 LABEL_PREFIX = "redis-topologies"
 CLIENT_IMAGE = "redis-topologies/client:1"
 """For everything that runs beside the nodes: backup agent, load, helpers."""
+MODULES_LABEL = f"{LABEL_PREFIX}.modules"
+"""On data nodes that load modules. Other modules make another label, and so a rolling replacement."""
 TEMPORARY_REPLICA = f"{LABEL_PREFIX}.surge"
 """Label on temporary replicas, see `converge/temporary_replicas.py`."""
 PARAMETERS_LABEL = f"{LABEL_PREFIX}.parameters"
@@ -201,16 +205,18 @@ def tls_port_offset(spec: Spec) -> int:
 
 
 def image_of(spec: Spec) -> str:
-    return spec.engine.image or f"redis-topologies/node:{spec.engine.name}-{spec.engine.version}"
+    return spec.engine.image or built_image(release(spec.engine.name, spec.engine.version))
 
 
 def _tried(spec: Spec) -> dict[str, str]:
     """The label with a digest of the settings that were tried on a temporary server; none where that is not needed."""
     raised = spec.limits.files > DEFAULT_FILES
-    if not (spec.parameters or spec.users or raised):
+    recent_eviction = [spec.memory.eviction] if spec.memory.eviction.endswith("-lrm") else []
+    by_image = (*(spec.engine.modules or ()), *recent_eviction)
+    if not (spec.parameters or spec.users or raised or by_image):
         return {}
     more = (*((spec.limits.files,) if raised else ()), *((sorted(spec.users.items()),) if spec.users else ()))
-    parts = (image_of(spec), sorted(spec.parameters.items()), *more)
+    parts = (image_of(spec), sorted(spec.parameters.items()), *more, *by_image)
     return {PARAMETERS_LABEL: hashlib.sha256(repr(parts).encode()).hexdigest()[:16]}
 
 
@@ -282,7 +288,8 @@ def make_plan(
             stop_timeout_seconds=spec.limits.stop_timeout_seconds,
             restart="unless-stopped" if sentinel else restart,
             labels={**base, f"{LABEL_PREFIX}.node": name, f"{LABEL_PREFIX}.shard": str(shard)}
-            | ({PORT_LABEL: str(port)} if announce else {}),
+            | ({PORT_LABEL: str(port)} if announce else {})
+            | ({MODULES_LABEL: ",".join(spec.engine.modules)} if spec.engine.modules and not sentinel else {}),
         )
 
     def nodes() -> Iterable[PlannedNode]:

@@ -72,6 +72,7 @@ def plan_data(plan: Plan, findings: SpecFindings) -> dict[str, Any]:
         "promises": guarantees(plan.spec).as_data(),
         "objectives": objectives_data(plan.spec),
         "problems": [],
+        "notes": list(findings.notes),
         "warnings": [warning.as_data() for warning in findings.warnings],
     }
 
@@ -223,7 +224,9 @@ def _facts(plan: Plan, with_volumes: bool, machine_memory_bytes: int | None) -> 
 
 
 def _warnings(findings: SpecFindings) -> Iterable[Text]:
-    if findings.warnings:
+    if findings.warnings or findings.notes:
         yield Text()
+    for note in findings.notes:
+        yield Text.assemble(("note: ", "bold"), note)
     for warning in findings.warnings:
         yield Text.assemble(("warning: ", "bold yellow"), warning.located)

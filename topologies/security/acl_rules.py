@@ -6,6 +6,7 @@ Everybody has a generated password; nobody can log in as `default`. The `users` 
 from collections.abc import Mapping
 
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
+from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
 from topologies.spec.user_names import APPLICATION_USER
 
@@ -53,7 +54,7 @@ SENTINELS: Mapping[str, str] = {
 
 def data_node_rules(spec: Spec) -> dict[str, str]:
     """Rules by user on data nodes."""
-    moves_slots = spec.topology == "cluster" and spec.engine.name == "valkey" and int(spec.engine.version.split(".")[0]) >= 9
+    moves_slots = spec.topology == "cluster" and release(spec.engine.name, spec.engine.version).can("slot_migration_login")
     own = {"replication": f"{REPLICATION} {SLOT_MIGRATION}"} if moves_slots else {}
     if spec.topology == "sentinel":
         own[APPLICATION_USER] = f"{DATA_NODES[APPLICATION_USER]} {NOT_TO_SENTINELS}"

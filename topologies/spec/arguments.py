@@ -141,11 +141,14 @@ class EngineArgs(TypedDict, total=False):
     name: Literal["redis", "valkey"]
     """server software"""
     version: str
-    """major.minor; the exact version is in the inventory; default 8.0 (valkey: 8.1)"""
+    """major.minor; default: what the stack has, and for a new one the newest tested version that can be had"""
     image: str | None
-    """any other image, pulled when missing; default: the toolkit's own image"""
+    """any other image, pulled when missing; default: the official one, else one built from packages"""
     user: str | None
     """user in the image that runs the server; default: the engine's name"""
+    modules: Sequence[str] | str | None
+    """all, none, or a list of the image's modules (json, search) and of paths with arguments; default: what the stack has,
+    and for a new one all that its image loads by itself"""
 
 
 class HostArgs(TypedDict, total=False):
@@ -177,7 +180,7 @@ class MemoryArgs(TypedDict, total=False):
 
     maxmemory: int | str
     """data limit of one node, for example 256mb"""
-    eviction: Literal["noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"]
+    eviction: Literal["noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-lrm", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-lrm", "volatile-random", "volatile-ttl"]
     """which keys are evicted when maxmemory is reached"""
     client_buffers: int | str | None
     """unread replies and unfinished requests of all clients together, beyond which the largest is disconnected; default:

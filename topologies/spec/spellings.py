@@ -12,7 +12,6 @@ from typing import Any
 from pydantic.fields import FieldInfo
 
 from topologies.spec.checks.backup import known_time_zones
-from topologies.spec.checks.engine import OWN_VERSIONS
 from topologies.spec.durations import parse_duration, short_form
 from topologies.spec.field_paths import all_fields, choices, general_path, is_section, is_text_field, takes
 
@@ -59,16 +58,6 @@ def standard_spelling(value: Any, path: tuple[str, ...] = ()) -> Any:
     if field in _BY_FIELD:
         return _BY_FIELD[field](value)
     return _scalar(value, field, info)
-
-
-def with_minor_version(data: dict[str, Any]) -> dict[str, Any]:
-    """`version: 8` as the one version 8.x that the toolkit has an image of. Another image can be any 8.x, so it stays."""
-    engine = data.get("engine")
-    if not isinstance(engine, dict) or engine.get("image"):
-        return data
-    versions = OWN_VERSIONS.get(str(engine.get("name", "redis")), ())
-    matching = [version for version in versions if version.partition(".")[0] == engine.get("version")]
-    return {**data, "engine": {**engine, "version": matching[0]}} if len(matching) == 1 else data
 
 
 def as_flag(value: object) -> bool | None:

@@ -28,12 +28,22 @@ class _Frozen(BaseModel):
 
 
 class Engine(_Frozen):
-    """The server software. `version` is the exact one that the server reports, `image_id` the digest of the image."""
+    """The server software. `version` is the exact one that the server reports, `image_id` the digest of the image.
+
+    `modules` are paths in the image, each with its arguments. `user` is empty where an earlier release has not recorded it.
+    """
 
     name: Literal["redis", "valkey"]
     version: str
     image: str
     image_id: str
+    user: str = ""
+    modules: tuple[str, ...] = ()
+
+    @property
+    def module_arguments(self) -> list[str]:
+        """The arguments with which a server loads the modules."""
+        return [word for module in self.modules for word in ("--loadmodule", *module.split())]
 
 
 class NodeEntry(_Frozen):

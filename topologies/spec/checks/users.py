@@ -7,7 +7,7 @@ from topologies.spec.acl_syntax import SENTINEL_CHANNEL, Rights, allowed_command
 from topologies.spec.field_paths import near
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
-from topologies.spec.server_commands import command_categories
+from topologies.spec.server_commands import known_commands
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 
 USER_NAME = re.compile(r"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$")
@@ -40,8 +40,8 @@ def _rules(spec: Spec, path: str, rules: str) -> Iterator[SpecFinding]:
     except ValueError as error:
         yield refuse(path, rules, f"but {error}", EXAMPLE)
         return
-    known = command_categories(spec.engine.name, spec.engine.version)
-    wrong = [problem for one in rights for problem in _unknown_words(one, known, f"{spec.engine.name} {spec.engine.version}")]
+    known = known_commands(spec.engine, [rule[1:] for one in rights for rule in one.commands])
+    wrong = [problem for one in rights for problem in _unknown_words(one, known, spec.engine.title)]
     for reason, remedy in wrong:
         yield refuse(path, rules, reason, remedy, "engine.name", "engine.version")
     if known and not wrong:

@@ -9,8 +9,10 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
 
 from topologies.byte_sizes import MIB, Bytes
+from topologies.spec.engine_versions import UNRECORDED_VERSIONS
 from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLocation
 from topologies.spec.fields.endpoint import EndpointSettings
+from topologies.spec.fields.engine import EngineSpec as EngineSpec  # noqa: PLC0414
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.fields.tls import Tls, TlsSettings
@@ -19,12 +21,12 @@ from topologies.spec.stack_name import STACK_NAME
 
 TopologyName = Literal["standalone", "replication", "sentinel", "cluster"]
 Eviction = Literal[
-    "noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-random",
-    "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
+    "noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-lrm", "allkeys-random",
+    "volatile-lru", "volatile-lfu", "volatile-lrm", "volatile-random", "volatile-ttl",
 ]  # fmt: skip
 
 
-DEFAULT_VERSIONS = {"redis": "8.0", "valkey": "8.1"}
+DEFAULT_VERSIONS = UNRECORDED_VERSIONS
 DEFAULT_REPLICAS = {"standalone": 0, "replication": 2, "sentinel": 2, "cluster": 1}
 DEFAULT_LAG_SECONDS = 5
 LOOPBACK = "127.0.0.1"
@@ -47,19 +49,6 @@ ClientBuffer = Annotated[Bytes, Field(ge=MIB)]
 
 class _Model(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", validate_default=True, strict=True)
-
-
-class EngineSpec(_Model):
-    """The server software: an engine and its major.minor version, or any image with the server, its client and `sh`."""
-
-    name: Literal["redis", "valkey"] = Field("redis", description="server software")
-    version: str = Field(
-        default_factory=lambda data: DEFAULT_VERSIONS[data.get("name", "redis")],
-        pattern=r"^\d+\.\d+$",
-        description="major.minor; the exact version is in the inventory; default 8.0 (valkey: 8.1)",
-    )
-    image: str | None = Field(None, description="any other image, pulled when missing; default: the toolkit's own image")
-    user: str | None = Field(None, description="user in the image that runs the server; default: the engine's name")
 
 
 class MemorySpec(_Model):
