@@ -6,6 +6,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from topologies.health.blocked_nodes import with_causes
 from topologies.health.container_comparison import SET_BACK
 from topologies.health.container_drift import container_drift
 from topologies.health.drift import Drift, settings_drift
@@ -23,7 +24,7 @@ SERVER_DRIFT, CONTAINER_DRIFT, PUBLISHED_URL = "server_drift", "container_drift"
 def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
     """The verdict on a stack, with everything that differs from its spec. Containers out of reach are a warning."""
     inventory = access.inventory
-    judged = verdict(observation, inventory)
+    judged = with_causes(verdict(observation, inventory), observation, inventory)
     if not observation.answering:
         return judged
     of_containers = list(container_drift(inventory, [node.name for node in observation.answering]))
