@@ -3,8 +3,8 @@
 from topologies.commands._command import JsonOption, print_json
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import address_of, is_local
-from topologies.monitoring.image import CONTAINER
-from topologies.monitoring.shared_container import PAGE_ADDRESS, ask, page_directions, watched_stacks
+from topologies.monitoring.image import CONTAINER, PAGE_ADDRESS
+from topologies.monitoring.shared_container import ask, page_directions, watched_stacks
 
 
 def main(as_json: JsonOption = False) -> None:

@@ -1,58 +1,44 @@
 """The main program of the monitoring container: runs Prometheus and its helpers, and follows the stacks that join and leave.
 
-Every stack has a JSON file on the container's volume, which `pulumi up` writes. When a program ends, so does the agent, and
-Docker starts all of them again.
+Every stack has a JSON file on the container's volume, which `up` writes. When a program ends, so does the agent, and Docker
+starts all of them again.
 """
 
-import http.client
+import hashlib
 import json
+import os
 import signal
 import subprocess
 import sys
 import time
-from collections.abc import Mapping
-from contextlib import suppress
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from threading import Lock, Thread
+from collections.abc import Iterable, Mapping
+from functools import partial
+from threading import Thread
 from typing import Any
+from urllib.parse import parse_qs, urlsplit
 
-from topologies.monitoring import image
-from topologies.monitoring.container_config import alertmanager_config, prometheus_config
-from topologies.monitoring.image import RUN
-from topologies.monitoring.roles import Roles, Server
+from topologies.monitoring import image, networking, programs
+from topologies.monitoring.deliveries import Deliveries
+from topologies.monitoring.exposition import metrics_server
+from topologies.monitoring.info_metrics import exporter_has_failed, stand_in
+from topologies.monitoring.local_http import fetch
+from topologies.monitoring.networking import Networking
+from topologies.monitoring.roles import Roles
 from topologies.monitoring.stack_metrics import stack_metrics
+from topologies.waiting import retry
 
-PASSWORDS = RUN / "passwords.json"
-CERTIFICATES = RUN / "ca.pem"
 POLL_SECONDS = 1.0
+START_SECONDS = 30
 STOP_SECONDS = 8
-PROMETHEUS = (
-    "prometheus", f"--config.file={RUN}/prometheus.json", f"--storage.tsdb.path={image.HOME}/{image.METRICS}",
-    "--storage.tsdb.retention.time=15d", "--storage.tsdb.retention.size=1GB", "--log.level=warn",
-    f"--web.listen-address={image.LOOPBACK}:{image.PROMETHEUS_PORT}", f"--web.user-assets={image.HOME}/{image.PAGE}",
-    "--query.lookback-delta=1m",  # after an interruption, old numbers and alerts would look like present ones for 5 minutes
-    "--web.cors.origin=nobody",  # else every web site that is open in the user's browser could read the metrics
-)  # fmt: skip
-# Latency histograms triple the cost of a scrape; percentiles come without them.
-EXPORTER = (
-    "prometheus-redis-exporter", "-redis.addr=", f"-redis.password-file={PASSWORDS}", f"-tls-ca-cert-file={CERTIFICATES}",
-    "-config-command=-",
-    "-exclude-latency-histogram-metrics", "-connection-timeout=2s",
-    f"-web.listen-address={image.LOOPBACK}:{image.EXPORTER_PORT}",
-)  # fmt: skip
-ALERTMANAGER = (
-    "prometheus-alertmanager", f"--config.file={RUN}/alertmanager.json", f"--storage.path={image.HOME}/{image.ALERTS}",
-    "--cluster.listen-address=", "--log.level=warn", f"--web.listen-address={image.LOOPBACK}:{image.ALERTMANAGER_PORT}",
-)  # fmt: skip
-
-Stacks = Mapping[str, Mapping[str, Any]]
+EXPORTER = (image.LOOPBACK, image.EXPORTER_PORT)
+ALERTMANAGER = (image.LOOPBACK, image.ALERTMANAGER_PORT)
 
 
 def main() -> None:
     """Follow the files of the stacks until the container stops or a program ends."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    agent = Agent()
-    Thread(target=agent.serve, daemon=True).start()
+    agent = Agent(Networking(os.environ[networking.VARIABLE]))
+    Thread(target=metrics_server((image.LOOPBACK, image.AGENT_PORT), agent.answer).serve_forever, daemon=True).start()
     try:
         while True:
             agent.follow()
@@ -64,46 +50,60 @@ def main() -> None:
 class Agent:
     """The programs that run, and the files that they were configured from."""
 
-    def __init__(self) -> None:
-        self._programs: dict[str, subprocess.Popen[bytes]] = {}
+    def __init__(self, network: Networking) -> None:
+        self._network = network
+        self._prometheus = (image.LOOPBACK if network is Networking.HOST else programs.published_address(), image.PROMETHEUS_PORT)
+        self._programs: dict[str, subprocess.Popen[str]] = {}
         self._seen: object = None
-        self._roles = Roles(())
-        self._asking = Lock()
-        self._stacks: Stacks = {}
+        self._roles = Roles()
+        self._deliveries = Deliveries(image.HOME / image.ALERTS / "deliveries.json")
+        self._stacks: programs.Stacks = {}
+        self._digests: dict[str, str] = {}
 
     def follow(self) -> None:
         """Apply changed files; ends the agent when a program has ended."""
         files = sorted((image.HOME / image.STACKS).glob("*.json"))
         seen = [(file.name, file.stat().st_mtime_ns, file.stat().st_size) for file in files]
         if seen != self._seen:
+            texts = {file.stem: text for file in files if (text := file.read_bytes())}
             try:
-                self._apply({file.stem: json.loads(text) for file in files if (text := file.read_text())})
+                stacks = {name: json.loads(text) for name, text in texts.items()}
             except ValueError:
                 return  # half written
-            self._seen = seen
+            self._apply(stacks)
+            self._seen, self._digests = seen, {name: hashlib.sha256(text).hexdigest() for name, text in texts.items()}
         for name, program in self._programs.items():
             if program.poll() is not None:
                 sys.exit(f"{name} has ended with code {program.returncode}")
 
-    def _apply(self, stacks: Stacks) -> None:
-        write_files(stacks)
+    def _apply(self, stacks: programs.Stacks) -> None:
+        if self._network is Networking.GATEWAY:
+            stacks = {name: networking.through_gateway(stack) for name, stack in stacks.items()}
+        programs.write_files(stacks)
         self._stacks = stacks
-        with self._asking:
-            before, self._roles = self._roles, Roles(servers(stacks))
-            before.close()
+        self._roles.watch(programs.servers(stacks))
+        self._deliveries.watch(programs.receivers(stacks))
         if self._programs:
-            self._programs["prometheus"].send_signal(signal.SIGHUP)
-            _reload_exporter()
-        else:
-            self._start("exporter", EXPORTER)
-            self._start("prometheus", PROMETHEUS)
-        if "alertmanager" in self._programs:
-            self._programs["alertmanager"].send_signal(signal.SIGHUP)
-        elif any(stack["receivers"] for stack in stacks.values()):
-            self._start("alertmanager", ALERTMANAGER)
+            self._reload()
+            return
+        alertmanager = subprocess.Popen(programs.ALERTMANAGER, stderr=subprocess.PIPE, text=True, errors="replace")
+        Thread(target=self._read_log, args=(alertmanager.stderr,), daemon=True).start()
+        self._programs = {
+            "alertmanager": alertmanager,
+            "exporter": subprocess.Popen(programs.EXPORTER, text=True),
+            "prometheus": subprocess.Popen(programs.prometheus(self._prometheus[0]), text=True),
+        }
 
-    def _start(self, name: str, command: tuple[str, ...]) -> None:
-        self._programs[name] = subprocess.Popen(command)
+    def _reload(self) -> None:
+        """A program that cannot reload ends the agent, and so starts again with the new files."""
+        for address in (ALERTMANAGER, EXPORTER):
+            retry("a reload", partial(fetch, address, "/-/reload", "POST"), START_SECONDS, on=ConnectionRefusedError)
+        self._programs["prometheus"].send_signal(signal.SIGHUP)
+
+    def _read_log(self, lines: Iterable[str]) -> None:
+        for line in lines:
+            if shown := self._deliveries.read(line):
+                print(shown, file=sys.stderr, flush=True)
 
     def stop(self) -> None:
         for program in self._programs.values():
@@ -111,66 +111,33 @@ class Agent:
         for program in self._programs.values():
             program.wait(STOP_SECONDS)
 
-    def serve(self) -> None:
-        """Answer Prometheus, one question after the other, because they share the connections to the servers."""
-        agent = self
+    def answer(self, path: str) -> str:
+        """Answer Prometheus, or a command that asks for the state of a stack. Raises OSError."""
+        request = urlsplit(path)
+        parameters = {name: values[0] for name, values in parse_qs(request.query).items()}
+        if request.path == "/scrape":
+            return self._scrape(path, parameters.get("target", ""))
+        if request.path == "/state":
+            return json.dumps(self._state(parameters.get("stack", "")))
+        return self._roles.ask() + stack_metrics(self._stacks) + "".join(self._deliveries.metrics())
 
-        class Handler(BaseHTTPRequestHandler):
-            protocol_version = "HTTP/1.1"  # Prometheus keeps its connection
-            timeout = 10
-            disable_nagle_algorithm = True  # headers and text are written separately
+    def _scrape(self, path: str, target: str) -> str:
+        connection = self._roles.connection_to(target)
+        if connection is None:
+            raise OSError("no stack has this server")
+        exported = fetch(EXPORTER, path)
+        if not exporter_has_failed(exported):
+            return exported
+        connection.doubt()
+        return exported + stand_in(connection.ask)
 
-            def do_GET(self) -> None:
-                with agent._asking:
-                    answer = (agent._roles.ask() + stack_metrics(agent._stacks)).encode()
-                with suppress(ConnectionError):  # Prometheus waits for a second
-                    self.send_response(200)
-                    self.send_header("Content-Length", str(len(answer)))
-                    self.end_headers()
-                    self.wfile.write(answer)
-
-            def log_message(self, *_: object) -> None:
-                """Nothing: there is a request every second."""
-
-        ThreadingHTTPServer((image.LOOPBACK, image.ROLES_PORT), Handler).serve_forever()
-
-
-def servers(stacks: Stacks) -> list[Server]:
-    """Every server of every stack."""
-    return [
-        Server(target, stack["password"], stack["ca"], entry["labels"])
-        for stack in stacks.values()
-        for entry in stack["targets"]
-        for target in entry["targets"]
-    ]
-
-
-def write_files(stacks: Stacks) -> None:
-    """The configuration of all programs, from the files of the stacks. Those of an earlier release name no backups."""
-    receivers = {name: stack["receivers"] for name, stack in stacks.items() if stack["receivers"]}
-    files = {
-        PASSWORDS: json.dumps({server.url: server.password for server in servers(stacks)}),
-        CERTIFICATES: "".join(stack["ca"] for stack in stacks.values()),
-        RUN / "prometheus.json": json.dumps(prometheus_config(str(RUN / image.STACKS), bool(receivers))),
-        RUN / "alertmanager.json": json.dumps(alertmanager_config(receivers)),
-        **{RUN / image.STACKS / f"{name}.nodes.json": json.dumps(stack["targets"]) for name, stack in stacks.items()},
-        **{RUN / image.STACKS / f"{name}.backups.json": json.dumps(stack.get("backups", [])) for name, stack in stacks.items()},
-        **{RUN / image.STACKS / f"{name}.rules.yml": json.dumps(stack["rules"]) for name, stack in stacks.items()},
-    }
-    for folder in (RUN / image.STACKS, image.OPERATIONS):
-        folder.mkdir(parents=True, exist_ok=True)
-    for file, text in files.items():
-        file.touch(mode=0o600)
-        file.write_text(text)
-    for file in (RUN / image.STACKS).iterdir():
-        if file not in files:
-            file.unlink()
-
-
-def _reload_exporter() -> None:
-    connection = http.client.HTTPConnection(image.LOOPBACK, image.EXPORTER_PORT, timeout=5)
-    try:
-        connection.request("POST", "/-/reload")
-        connection.getresponse().read()
-    finally:
-        connection.close()
+    def _state(self, stack: str) -> Mapping[str, Any]:
+        """What `notifications.State` holds."""
+        groups = json.loads(fetch(self._prometheus, "/api/v1/rules?type=alert"))["data"]["groups"]
+        rules = [rule for group in groups for rule in group["rules"]]
+        return {
+            "registration": self._digests.get(stack) if any(group["name"] == stack for group in groups) else None,
+            "alerts": [alert for rule in rules for alert in rule["alerts"] if alert["labels"].get("stack") == stack],
+            "silences": json.loads(fetch(ALERTMANAGER, "/api/v2/silences")),
+            "deliveries": self._deliveries.of(stack),
+        }

@@ -1,8 +1,8 @@
 """The alerts of a stack. Its spec says what is normal, so limits follow from it. Pure.
 
-`redis_node_*` are the roles that `agent.py` asks for every second, `redis_backup_*` come from the stack's backup agent, those of
-AGENT_METRICS from `agent.py`, and all others from redis_exporter. To add an alert, write it here, trigger it in
-tests/live/monitoring/test_alerts.py and explain it in docs/guide/monitoring.md.
+`redis_node_*` are what `roles.py` asks for every second, `redis_backup_*` come from the stack's backup agent, those of
+AGENT_METRICS from `agent.py`, and all others from redis_exporter, or from `info_metrics.py` while that is locked out. To add an
+alert, write it here, trigger it in tests/live/monitoring and explain it in docs/guide/monitoring.md.
 """
 
 import math
@@ -12,6 +12,7 @@ from string import Template
 from typing import Any, Literal
 
 from topologies.byte_sizes import MIB
+from topologies.monitoring.receivers import HEARTBEAT
 from topologies.spec.default_objectives import objectives_of, policy_of
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
@@ -28,10 +29,13 @@ DEFAULT_DETECTION_SECONDS = 5
 """How long it takes at least to notice that a primary failed, where people do it."""
 PLANNED_PART = 0.6
 """A shard that is without a primary for less than this part of that time is so on purpose."""
+CROWDED = 0.8
+"""Share of maxclients from which connections are running out."""
 STATUS = "redis-topologies status --stack $stack"
-LABELS = ("node", "shard", "docker_host", "err", "slave_ip")
+UP = "redis-topologies up --stack $stack"
+LABELS = ("node", "shard", "docker_host", "err", "slave_ip", "cause", "job", "receiver")
 """What texts may take from the series that raised the alert."""
-AGENT_METRICS = ("redis_disk_", "redis_certificate_")
+AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_")
 """Beginnings of metrics that only the monitoring container has."""
 
 
@@ -85,6 +89,17 @@ WITHOUT_PRIMARY = """\
 group by (stack, shard) (redis_node_up{$own, kind="data"})
 unless on (stack, shard) redis_node_role{$own, role="primary"}"""
 
+UNCOUNTED_REFUSALS = """\
+sum by (stack, shard, node) (increase(redis_commands_rejected_calls_total{$own, cmd=~"$writes"}[35s])) > 0
+and on (stack, node) redis_errors_total{$own, err=~"ERRORSTATS_.*"}
+and on (stack, node) redis_node_role{$own, role="primary"}"""
+"""Writes that a primary rejects after it has stopped counting errors by kind, which 128 kinds from scripts make it do.
+
+Redirections and ACL rules reject commands, too. So this counts only with full memory, or while no write succeeds.
+"""
+WRITES = "[a-z.]*(set|add|push|pop|incr|decr|del|rem|expire|append)[a-z]*|eval|evalsha|fcall"
+"""Names of the usual write commands. Those that scripts call are counted as well."""
+
 ALERTS = (
     Alert(
         # Over some seconds, because on a busy machine the answers of a second may be missing.
@@ -136,8 +151,24 @@ and on (stack, shard) sum_over_time(redis_shard_without_primary{$own}[${recent}s
         "redis-topologies repair --stack $stack --dry-run", lambda spec: spec.topology == "cluster", during="restore|up",
     ),
     Alert(
-        "RedisWritesRefused", 'increase(redis_errors_total{$own, err=~"OOM|MISCONF|NOREPLICAS"}[1m]) > 0', "$refused", "critical",
-        "$node of stack $stack has refused writes with $err for $refused s",
+        "RedisWritesRefused",
+        f"""\
+increase(redis_errors_total{{$own, err=~"OOM|MISCONF|NOREPLICAS"}}[1m]) > 0
+or on (stack, node) label_replace({UNCOUNTED_REFUSALS}
+  and on (stack, node) redis_memory_used_bytes{{$own}} / (redis_memory_max_bytes{{$own}} > 0) > 0.9
+  unless on (stack, node) redis_instance_info{{$own, maxmemory_policy=~"allkeys.*"}}, "err", "OOM", "", "")
+or on (stack, node) label_replace({UNCOUNTED_REFUSALS}
+  and on (stack, node) changes(redis_rdb_changes_since_last_save{{$own}}[35s]) == 0, "err", "errors", "", "")""",
+        "$refused", "critical", "$node of stack $stack has refused writes with $err for $refused s",
+    ),
+    Alert(
+        "RedisScriptBlocks", 'max_over_time(redis_node_obstacle{$own, cause="script"}[15s])', "0", "critical",
+        "$node of stack $stack serves nobody, because a script does not end",
+    ),
+    Alert(
+        "RedisPrimaryLoading",
+        'redis_loading_dump_file{$own} == 1 and on (stack, node) redis_node_role{$own, role="primary"}', "$outage", "critical",
+        "$node of stack $stack has been loading its data for $outage s, and serves nobody until it is done", during="restore|up",
     ),
     # A cache is always full: with eviction that is normal.
     Alert(
@@ -169,9 +200,23 @@ or redis_instance_info{$own, kind="data", maxmemory_policy!="$eviction"}""",
         "120", "warning", "$node of stack $stack has another memory limit or eviction policy than its spec",
         "redis-topologies drift --stack $stack", during="restore|up",
     ),
+    # The links of the cluster bus count against maxclients, too.
     Alert(
-        "RedisConnectionsRejected", "increase(redis_rejected_connections_total{$own}[1m]) > 0", "0", "warning",
-        "$node of stack $stack has as many clients as it may have, and rejects new ones",
+        "RedisConnectionsAlmostFull",
+        f"""\
+(redis_connected_clients{{$own}} + redis_cluster_connections{{$own}} or redis_connected_clients{{$own}})
+/ redis_max_clients{{$own}} > {CROWDED}""",
+        "15", "warning", "$node of stack $stack has {{$$value | humanizePercentage}} of the connections that it may have",
+    ),
+    # Without a kept connection, the agent's own rejection is the only sign. Docker's proxy looks the same for a moment.
+    Alert(
+        "RedisConnectionsRejected",
+        """\
+increase(redis_rejected_connections_total{$own}[1m]) > 0
+or on (stack, node) (
+  redis_node_obstacle{$own, cause="maxclients"} and redis_node_obstacle{$own, cause="maxclients"} offset 10s
+)""",
+        "0", "warning", "$node of stack $stack has as many clients as it may have, and rejects new ones",
     ),
     Alert(
         "RedisPersistenceFails",
@@ -182,11 +227,16 @@ or redis_aof_last_bgrewrite_status{$own} == 0""",
         "30", "critical", "$node of stack $stack cannot write its data to disk; a restart would lose it",
         "docker logs --tail 20 redis-$stack-$node",
     ),
+    # A full disk may have ended the nodes, whose memory is then unknown.
     Alert(
         "RedisDiskAlmostFull",
-        "redis_disk_free_bytes{$own} < on (stack) sum by (stack) (redis_memory_used_bytes{$own}) + $disk", "30", "critical",
-        "only {{$$value | humanize1024}}B of the Docker host's disk are free, too little for the next snapshots of stack $stack",
-        "docker system df", lambda spec: not spec.hosts,
+        """\
+max by (stack, docker_host) (redis_disk_free_bytes{$own}) < $disk
+or max by (stack, docker_host) (redis_disk_free_bytes{$own})
+  < sum by (stack, docker_host) (redis_memory_used_bytes{$own}) + $disk""",
+        "30", "critical",
+        "only {{$$value | humanize1024}}B of the disk of $host are free, too little for the next snapshots of stack $stack",
+        "docker system df",
     ),
     Alert(
         "RedisBackupProblem", 'redis_backup_problems{$own} > 0 or up{$own, job="backups"} == 0', "60", "warning",
@@ -196,7 +246,11 @@ or redis_aof_last_bgrewrite_status{$own} == 0""",
         "RedisCertificateExpires",
         "redis_certificate_expires_seconds{$own} - time() and redis_certificate_alarm_seconds{$own} < time()", "0", "warning",
         "the certificate of $node of stack $stack expires in {{$$value | humanizeDuration}}; then no client can connect",
-        "redis-topologies up --stack $stack", lambda spec: spec.tls.is_on,
+        UP, lambda spec: spec.tls.is_on,
+    ),
+    Alert(
+        "RedisCertificateExpired", "redis_certificate_expires_seconds{$own} < time()", "0", "critical",
+        "the certificate of $node of stack $stack has expired, so no client can connect", UP, lambda spec: spec.tls.is_on,
     ),
     # Usually the limit of all clients together (maxmemory-clients) is reached before that of a single one.
     Alert(
@@ -206,6 +260,23 @@ increase(redis_evicted_clients_total{$own}[1m]) > 0
 or increase(redis_client_output_buffer_limit_disconnections_total{$own}[1m]) > 0""",
         "0", "warning",
         "$node of stack $stack has disconnected a client that read its replies too slowly",
+    ),
+    Alert(
+        "RedisMonitoringLockedOut", 'redis_node_obstacle{$own, cause=~"login|certificate"}', "30", "warning",
+        "monitoring cannot connect to $node of stack $stack: the $cause is not accepted", during="restore|up",
+    ),
+    # The disk of a host that is down is not missed.
+    Alert(
+        "RedisMetricsMissing",
+        """\
+label_replace(absent(redis_node_up{$own}), "job", "roles", "", "")
+or group by (stack, job) (up{$own, job="redis"} == 0 and on (stack, node) redis_node_up{$own} == 1)
+or group by (stack, job, docker_host) (up{$own, job="disks"} == 0 and on (stack, docker_host) redis_node_up{$own} == 1)""",
+        "60", "warning", "the metrics of job $job of stack $stack are missing, so alerts that need them cannot come", UP,
+    ),
+    Alert(
+        "RedisAlertsUndelivered", "max by (stack, receiver) (redis_alert_delivery_failed{$own}) > 0", "30", "warning",
+        "notifications of stack $stack do not reach $receiver", "redis-topologies alerts test --stack $stack",
     ),
 )  # fmt: skip
 
@@ -224,6 +295,8 @@ def limits(spec: Spec) -> dict[str, str]:
         "maxmemory": spec.memory.maxmemory,
         "eviction": spec.memory.eviction,
         "disk": DISK_RESERVE_BYTES,
+        "host": "host {{$labels.docker_host}}" if spec.hosts else "the Docker host",
+        "writes": WRITES,
     }
     return {name: str(value) for name, value in values.items()}
 
@@ -248,17 +321,29 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
 
     `with_agent`: Prometheus gets the metrics of the monitoring container's own agent.
     """
-    spec = Spec.model_validate(inventory.spec)
+    spec = inventory.declared
     known = limits(spec) | {"stack": inventory.stack, "own": f'stack="{inventory.stack}"'}
     gap = {"record": "redis_shard_without_primary", "expr": _filled(WITHOUT_PRIMARY, known)}
     chosen = [alert for alert in ALERTS if alert.applies(spec) and (with_agent or not alert.needs_agent)]
     urgent = [_rule(alert, known) for alert in chosen if alert.is_urgent]
     others = [_rule(alert, known) for alert in chosen if not alert.is_urgent]
+    if with_agent and spec.monitoring and spec.monitoring.heartbeat:
+        others.append(_heartbeat(inventory.stack))
     return {
         "groups": [
             {"name": f"{inventory.stack}-roles", "interval": "1s", "rules": [gap, *urgent]},
             {"name": inventory.stack, "interval": "15s", "rules": others},
         ]
+    }
+
+
+def _heartbeat(stack: str) -> dict[str, Any]:
+    """An alert that fires for as long as the stack is watched. It has no label `stack`, so no list or silence has it."""
+    return {
+        "alert": "RedisMonitoringHeartbeat",
+        "expr": f'group(count_over_time(redis_node_up{{stack="{stack}"}}[1m]))',
+        "labels": {HEARTBEAT: stack, "severity": "none"},
+        "annotations": {"summary": f"stack {stack} is being watched"},
     }
 
 

@@ -1,9 +1,24 @@
 """Configuration of the programs in the monitoring container, for all stacks together. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Sequence
 from typing import Any
 
 from topologies.monitoring import image
+from topologies.monitoring.deliveries import TEST_LABEL
+from topologies.monitoring.receivers import HEARTBEAT, Receiver
+
+TEMPLATES = """\
+{{ define "__alertmanagerURL" }}PAGE{{ end }}
+{{ define "summaries" }}{{ range $number, $alert := . }}{{ if lt $number 10 }}- {{ $alert.Annotations.summary }}
+{{ else if eq $number 10 }}- and more
+{{ end }}{{ end }}{{ end }}
+{{ define "command" }}{{ (index . 0).Annotations.command }}{{ end }}
+{{ define "__text_alert_list" }}{{ with . }}{{ template "summaries" . }}First run: {{ template "command" . }}{{ end }}{{ end }}
+{{ define "__text_alert_list_markdown" }}{{ with . }}{{ template "summaries" . }}
+First run: `{{ template "command" . }}`{{ end }}{{ end }}
+{{ define "slack.default.text" }}{{ template "__text_alert_list" (or .Alerts.Firing .Alerts) }}{{ end }}
+""".replace("PAGE", image.PAGE_ADDRESS)
+"""Chat messages say what happened and what to run, within their size limits. By default they list labels, or nothing."""
 
 
 def through_exporter(nodes: str, exporter: str) -> dict[str, Any]:
@@ -19,44 +34,52 @@ def through_exporter(nodes: str, exporter: str) -> dict[str, Any]:
     }
 
 
-def backups_job(agents: str) -> dict[str, Any]:
-    """The scrape job for the backup agents in the files `agents`."""
-    return {"job_name": "backups", "scrape_interval": "15s", "file_sd_configs": [{"files": [agents]}]}
+def helpers_job(name: str, targets: str) -> dict[str, Any]:
+    """A scrape job for the helper containers in the files `targets`."""
+    return {"job_name": name, "scrape_interval": "15s", "file_sd_configs": [{"files": [targets]}]}
 
 
-def prometheus_config(stacks: str, has_receivers: bool) -> dict[str, Any]:
-    """Prometheus reads targets and rules from the folder `stacks`."""
-    alertmanagers = [{"static_configs": [{"targets": [f"{image.LOOPBACK}:{image.ALERTMANAGER_PORT}"]}]}]
-    exporter = through_exporter(f"{stacks}/*.nodes.json", f"{image.LOOPBACK}:{image.EXPORTER_PORT}")
+def prometheus_config(stacks: str) -> dict[str, Any]:
+    """Prometheus reads targets and rules from the folder `stacks`. It asks the exporter through the agent."""
+    agent = f"{image.LOOPBACK}:{image.AGENT_PORT}"
     return {
         "global": {"scrape_interval": "15s", "evaluation_interval": "15s"},
         "rule_files": [f"{stacks}/*.rules.yml"],
-        "alerting": {"alertmanagers": alertmanagers if has_receivers else []},
+        "alerting": {"alertmanagers": [{"static_configs": [{"targets": [f"{image.LOOPBACK}:{image.ALERTMANAGER_PORT}"]}]}]},
         "scrape_configs": [
-            {"job_name": "redis", "enable_compression": False, **exporter},  # on loopback it only costs time
-            backups_job(f"{stacks}/*.backups.json"),
+            {"job_name": "redis", **through_exporter(f"{stacks}/*.nodes.json", agent)},
+            *(helpers_job(name, f"{stacks}/*.{name}.json") for name in image.HELPER_JOBS),
             {
                 "job_name": "roles",
                 "scrape_interval": "1s",
                 "scrape_timeout": "1s",
                 "honor_labels": True,
-                "static_configs": [{"targets": [f"{image.LOOPBACK}:{image.ROLES_PORT}"]}],
+                "static_configs": [{"targets": [agent]}],
             },
         ],
     }
 
 
-def alertmanager_config(receivers: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-    """The alerts of a stack go to its own receivers at once, in the format of Alertmanager."""
-    routes = [{"matchers": [f'stack="{stack}"'], "receiver": stack} for stack in receivers]
-    own = [{"name": stack, **kinds} for stack, kinds in receivers.items()]
+def alertmanager_config(receivers: Sequence[Receiver], templates: Sequence[str] = ()) -> dict[str, Any]:
+    """The alerts of a stack go to each of its receivers at once. `templates` are paths of files."""
     return {
         "route": {
             "receiver": "nobody",
-            "group_by": ["stack", "alertname"],
+            "group_by": ["stack", "alertname", TEST_LABEL],
             "group_wait": "0s",
             "group_interval": "10s",
-            "routes": routes,
+            "routes": [_route(receiver) for receiver in receivers],
         },
-        "receivers": [{"name": "nobody"}, *own],
+        "receivers": [
+            {"name": "nobody"},
+            *({"name": receiver.full_name, receiver.kind: [receiver.settings]} for receiver in receivers),
+        ],
+        "templates": list(templates),
     }
+
+
+def _route(receiver: Receiver) -> dict[str, Any]:
+    if receiver.name == HEARTBEAT:
+        # Repetitions wait for the next group interval, so this is one request a minute.
+        return {"matchers": [f'{HEARTBEAT}="{receiver.stack}"'], "receiver": receiver.full_name, "repeat_interval": "50s"}
+    return {"matchers": [f'stack="{receiver.stack}"'], "receiver": receiver.full_name, "continue": True}

@@ -1,8 +1,4 @@
-"""The container that watches all stacks of a Docker engine: its image, name, ports and folders.
-
-It uses the machine's own network. So it reaches the nodes of every stack, no network of a stack depends on it, and it listens on
-the machine's loopback address only.
-"""
+"""The container that watches all stacks of a Docker engine: its image, name, ports and folders."""
 
 from pathlib import Path
 
@@ -15,9 +11,12 @@ LOOPBACK = "127.0.0.1"
 PROMETHEUS_PORT = 29384
 """Prometheus serves the live page, too. Above the ports of all stacks, like the next three; see `spec/ports_and_subnets.py`."""
 EXPORTER_PORT = 29385
-ROLES_PORT = 29386
+AGENT_PORT = 29386
 ALERTMANAGER_PORT = 29387
-PORTS = (PROMETHEUS_PORT, EXPORTER_PORT, ROLES_PORT, ALERTMANAGER_PORT)
+PORTS = (PROMETHEUS_PORT, EXPORTER_PORT, AGENT_PORT, ALERTMANAGER_PORT)
+PAGE_ADDRESS = f"http://{LOOPBACK}:{PROMETHEUS_PORT}/user/"
+HELPER_JOBS = ("backups", "disks")
+"""Scrape jobs for helper containers. A stack's file lists their targets under these names."""
 
 HOME = Path("/var/lib/prometheus")
 """Where the volume is mounted. Its folders are those below; only USER can read them."""

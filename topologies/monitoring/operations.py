@@ -1,6 +1,6 @@
 """Tells the monitoring container what is being done to a stack: for the live page, and so that nobody is alerted on purpose.
 
-A note lasts as long as the input of a `docker exec` that this process holds open. So it ends with the process, even by kill -9,
+A marker lasts as long as the input of a `docker exec` that this process holds open. So it ends with the process, even by kill -9,
 and only those who may use the Docker engine can write one.
 """
 
@@ -14,19 +14,19 @@ from topologies.hosts.docker_cli import docker_command
 from topologies.monitoring import image
 from topologies.stack.inventory import Inventory
 
-KEEP_NOTE = f"""\
-note=$(mktemp {image.OPERATIONS}/XXXXXX) || exit
-trap 'rm -f "$note"' EXIT
-while IFS= read -r line; do printf '%s\\n' "$line" > "$note"; done"""
+KEEP_MARKER = f"""\
+marker=$(mktemp {image.OPERATIONS}/XXXXXX) || exit
+trap 'rm -f "$marker"' EXIT
+while IFS= read -r line; do printf '%s\\n' "$line" > "$marker"; done"""
 END_SECONDS = 5
 
 
-class Note:
-    """A note about one operation, until `end` or the end of this process. Without a monitoring container it has no effect."""
+class OperationMarker:
+    """Marks an operation as under way, until `end` or the end of this process. Without monitoring it has no effect."""
 
     def __init__(self, stack: str, operation: str) -> None:
         self._operation = {"stack": stack, "operation": operation}
-        command = [*docker_command(), "exec", "--interactive", image.CONTAINER, "sh", "-c", KEEP_NOTE]
+        command = [*docker_command(), "exec", "--interactive", image.CONTAINER, "sh", "-c", KEEP_MARKER]
         silent = subprocess.DEVNULL
         self._keeper: subprocess.Popen[bytes] | None = None
         with suppress(OSError):
@@ -35,7 +35,7 @@ class Note:
 
     @classmethod
     def until_exit(cls, stack: str, operation: str) -> None:
-        """Note an operation that ends with this process."""
+        """Mark an operation that ends with this process."""
         atexit.register(cls(stack, operation).end)
 
     def phase(self, name: str) -> None:
@@ -54,12 +54,15 @@ class Note:
 
 @contextmanager
 def noted(inventory: Inventory, operation: str) -> Iterator[Callable[[str], None]]:
-    """Note an operation on a stack while it is under way; what is yielded takes the names of its phases."""
-    if inventory.spec.get("monitoring") is None:
+    """Mark an operation on a stack while it is under way; what is yielded takes the names of its phases."""
+    if inventory.declared.monitoring is None:
         yield lambda _: None
         return
-    note = Note(inventory.stack, operation)
+    marker = OperationMarker(inventory.stack, operation)
     try:
-        yield note.phase
+        yield marker.phase
     finally:
-        note.end()
+        marker.end()
+
+
+Note = OperationMarker

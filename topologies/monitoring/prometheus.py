@@ -6,8 +6,9 @@ from typing import Any
 
 import yaml
 
+from topologies.health.obstacles import SIGNS
 from topologies.monitoring.alerts import rules
-from topologies.monitoring.container_config import backups_job, through_exporter
+from topologies.monitoring.container_config import helpers_job, through_exporter
 from topologies.monitoring.targets import backup_targets, exporter_address, scrape_targets
 from topologies.paths import PACKAGE
 from topologies.stack.inventory import Access, Inventory
@@ -37,6 +38,10 @@ def roles_from_exporter(inventory: Inventory) -> dict[str, Any]:
             "labels": {"role": name},
         }
 
+    def obstacle(sign: str, cause: str) -> dict[str, Any]:
+        found = f'redis_exporter_last_scrape_error{{{own}, err=~".*{sign}.*"}}'
+        return {"record": "redis_node_obstacle", "expr": f"group by (stack, shard, node) ({found})", "labels": {"cause": cause}}
+
     return {
         "name": f"{inventory.stack}-exporter",
         "interval": "1s",
@@ -46,6 +51,7 @@ def roles_from_exporter(inventory: Inventory) -> dict[str, Any]:
             role("replica", "slave"),
             {"record": "redis_node_offset_bytes", "expr": f'redis_master_repl_offset{{{own}, kind="data"}}'},
             {"record": "redis_node_link_up", "expr": f"max by (stack, shard, node) (redis_master_link_up{{{own}}})"},
+            *(obstacle(sign, cause.value) for sign, cause in SIGNS.items()),
         ],
     }
 
@@ -58,7 +64,7 @@ def own_prometheus(access: Access, exporter: str = EXPORTER) -> dict[str, str]:
         "rule_files": ["rules.yml"],
         "scrape_configs": [
             {"job_name": "redis", "scrape_interval": f"{SCRAPE_SECONDS}s", **through_exporter("nodes.json", exporter)},
-            backups_job("backups.json"),
+            helpers_job("backups", "backups.json"),
         ],
     }
     groups = [roles_from_exporter(inventory), *rules(inventory, with_agent=False)["groups"]]

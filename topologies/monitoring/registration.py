@@ -6,7 +6,8 @@ from typing import Any
 
 from topologies.monitoring.alerts import rules
 from topologies.monitoring.image import ELSEWHERE
-from topologies.monitoring.targets import USER, backup_targets, scrape_targets
+from topologies.monitoring.receivers import receiver_block
+from topologies.monitoring.targets import USER, backup_targets, disk_targets, scrape_targets
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.inventory import Inventory
 
@@ -17,11 +18,13 @@ def registration(outputs: Mapping[str, Any], passwords: Mapping[str, str], setti
     content = {
         "targets": scrape_targets(inventory),
         "backups": backup_targets(inventory),
+        "disks": disk_targets(inventory),
         "info": {"topology": inventory.topology, "engine": f"{inventory.engine.name} {inventory.engine.version}"},
         "password": passwords[USER],
         ELSEWHERE: inventory.is_on_hosts,
         "ca": inventory.ca,
         "rules": rules(inventory),
-        "receivers": settings.receivers,
+        "receivers": receiver_block(settings),
+        "heartbeat": settings.heartbeat and settings.heartbeat.get_secret_value(),
     }
     return json.dumps(content, sort_keys=True)

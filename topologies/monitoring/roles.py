@@ -4,130 +4,77 @@ redis_exporter needs some hundred times as long for everything that it reports. 
 noticed within a second.
 """
 
-import time
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from dataclasses import dataclass
+from threading import Lock
 from typing import Any
-from urllib.parse import urlsplit
-
-from redis.exceptions import RedisError
 
 from topologies.errors import ToolkitError
+from topologies.health.obstacles import Obstacle
+from topologies.monitoring.exposition import label_text
+from topologies.monitoring.kept_connection import KeptConnection, Server
 from topologies.security.certificate_renewal import alarm_time
-from topologies.servers.connect import new_connection
 from topologies.servers.replies import Replication, role
-from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS
-from topologies.servers.tls_handshake import ServedCertificate, certificate_on
+from topologies.servers.tls_handshake import ServedCertificate
 
 ANSWER_SECONDS = 0.6
 """For all servers together; Prometheus asks every second."""
-CERTIFICATE_SECONDS = 300
-"""How old the knowledge of a certificate may be: servers show it when a connection is opened."""
-
-
-@dataclass(frozen=True)
-class Server:
-    """A server to ask, and the labels of its series."""
-
-    url: str
-    password: str
-    ca: str
-    labels: Mapping[str, str]
-
-
-class _Link:
-    """A connection to one server, opened in the background whenever there is none."""
-
-    def __init__(self, server: Server, pool: ThreadPoolExecutor) -> None:
-        self.server = server
-        self._pool = pool
-        self._opening: Future[Any] | None = None
-        self._connection: Any = None
-        self._asked = False
-        self._opened = 0.0
-        self.certificate: ServedCertificate | None = None
-
-    def open(self) -> Future[Any] | None:
-        """Start to connect if necessary; returns what is under way."""
-        if self.certificate and time.monotonic() - self._opened > CERTIFICATE_SECONDS:
-            self.close()
-        if self._connection is None and self._opening is None:
-            self._opening = self._pool.submit(_connected, self.server)
-        return self._opening
-
-    def ask(self) -> None:
-        if self._opening is not None and self._opening.done():
-            opening, self._opening = self._opening, None
-            self._connection = opening.result()
-            self.certificate = certificate_on(getattr(self._connection, "_sock", None))
-            self._opened = time.monotonic()
-        if self._connection is not None:
-            try:
-                self._connection.send_command("ROLE")
-                self._asked = True
-            except (RedisError, OSError):
-                self.close()
-
-    def answer(self, deadline: float) -> Any:
-        """The reply; None when there is none until the deadline."""
-        if not self._asked:
-            return None
-        self._asked = False
-        try:
-            if self._connection.can_read(timeout=max(0.0, deadline - time.monotonic())):
-                return self._connection.read_response()
-        except (RedisError, OSError):
-            pass
-        self.close()
-        return None
-
-    def close(self) -> None:
-        if self._connection is not None:
-            self._connection.disconnect()
-        self._connection = None
-
-
-def _connected(server: Server) -> Any:
-    """An open connection that has logged in, or None."""
-    url = urlsplit(server.url)
-    address = (str(url.hostname), int(url.port or 0))
-    ca = server.ca if url.scheme == "rediss" else ""
-    connection = new_connection(address, str(url.username), server.password, ROLE_WATCHER_TIMEOUTS, decode=True, ca=ca)
-    try:
-        connection.connect()
-    except (RedisError, OSError):
-        return None
-    return connection
+MOST_THREADS = 384
+"""A server that hangs keeps one thread waiting."""
 
 
 class Roles:
     """The servers of all stacks."""
 
-    def __init__(self, servers: Iterable[Server]) -> None:
-        self._pool = ThreadPoolExecutor(max_workers=16)
-        self._links = [_Link(server, self._pool) for server in servers]
+    def __init__(self) -> None:
+        self._pool = ThreadPoolExecutor(MOST_THREADS)
+        self._connections: dict[Server, KeptConnection] = {}
+        self._questions: dict[Server, Future[Any]] = {}
+        self._asking = Lock()
+
+    def watch(self, servers: Iterable[Server]) -> None:
+        """Ask these servers from here on. Those that are asked already keep their connections."""
+        with self._asking:
+            before = self._connections
+            self._connections = {server: before.get(server) or KeptConnection(server) for server in servers}
+            for server in before.keys() - self._connections.keys():
+                self._close_when_idle(before[server])
+
+    def _close_when_idle(self, connection: KeptConnection) -> None:
+        if question := self._questions.pop(connection.server, None):
+            question.add_done_callback(lambda _: connection.close())
+
+    def connection_to(self, url: str) -> KeptConnection | None:
+        return next((connection for server, connection in self._connections.items() if server.url == url), None)
 
     def ask(self) -> str:
-        """The answers of all servers, in the format of Prometheus."""
-        deadline = time.monotonic() + ANSWER_SECONDS
-        wait([opening for link in self._links if (opening := link.open())], timeout=ANSWER_SECONDS / 2)
-        for link in self._links:
-            link.ask()
-        return "".join(
-            line for link in self._links for line in metrics(link.server.labels, link.answer(deadline), link.certificate)
-        )
+        """The answers of all servers, in the format of Prometheus. A server gets no new question while one is open."""
+        with self._asking:
+            for server, connection in self._connections.items():
+                if server not in self._questions or self._questions[server].done():
+                    self._questions[server] = self._pool.submit(_role_reply, connection)
+            answered, _ = wait(self._questions.values(), ANSWER_SECONDS)
+            replies = {server: question.result() for server, question in self._questions.items() if question in answered}
+            return "".join(
+                line
+                for server, connection in self._connections.items()
+                for line in metrics(server.labels, replies.get(server), connection.certificate, connection.obstacle)
+            )
 
-    def close(self) -> None:
-        for link in self._links:
-            link.close()
-        self._pool.shutdown(wait=False)
+
+def _role_reply(connection: KeptConnection) -> Any:
+    connection.renew_if_due()
+    return connection.ask("ROLE")
 
 
-def metrics(labels: Mapping[str, str], reply: Any, certificate: ServedCertificate | None = None) -> Iterator[str]:
+def metrics(
+    labels: Mapping[str, str], reply: Any, certificate: ServedCertificate | None = None, obstacle: Obstacle | None = None
+) -> Iterator[str]:
     """What a server's reply to ROLE says, one line per series; `reply` is None for a server that does not answer."""
-    own = ",".join(f'{name}="{value}"' for name, value in labels.items())
+    own = label_text(labels)
     yield f"redis_node_up{{{own}}} {int(reply is not None)}\n"
+    if obstacle:
+        yield f'redis_node_obstacle{{{own},cause="{obstacle}"}} 1\n'
     if certificate:
         yield f"redis_certificate_expires_seconds{{{own}}} {certificate.expires:.0f}\n"
         yield f"redis_certificate_alarm_seconds{{{own}}} {alarm_time(certificate.begins, certificate.expires):.0f}\n"

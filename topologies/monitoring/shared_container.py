@@ -5,65 +5,80 @@ The first stack that joins makes it, the last one that leaves removes it. Everyt
 
 import base64
 import hashlib
-import http.client
 import io
 import json
 import tarfile
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import replace
 from http import HTTPStatus
+from ipaddress import IPv4Network
 from typing import Any
 
-from docker.errors import APIError, ImageNotFound, NotFound
+from docker.errors import APIError, NotFound
 
-from topologies.errors import ToolkitError, Unreachable
+from topologies.errors import Busy, ToolkitError, Unreachable
+from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container
 from topologies.hosts.container_code import bootstrap, pack
 from topologies.hosts.docker_client import address_of, docker_client, is_local
 from topologies.hosts.host_network import listening
-from topologies.monitoring import image
+from topologies.monitoring import image, networking
+from topologies.monitoring.local_http import fetch
+from topologies.monitoring.networking import Networking
+from topologies.monitoring.notifications import find_container, read_state
+from topologies.monitoring.receiver_check import require_valid_receivers
 from topologies.paths import PACKAGE
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.ports_and_subnets import MONITORING_OCTET
+from topologies.waiting import Wait, retry
 
 AGENT = "topologies.monitoring.agent"
 CODE = "code.b64"
 PAGE = (*sorted((PACKAGE / "monitoring" / "page").iterdir()), PACKAGE / "drills" / "report" / "templates" / "report.css")
 """The live page looks like the report of a drill."""
-MEMORY = "512m"
-PAGE_ADDRESS = f"http://{image.LOOPBACK}:{image.PROMETHEUS_PORT}/user/"
-OPTIONS: Mapping[str, Any] = {
-    "command": ["python3", "-c", bootstrap(AGENT, f"pathlib.Path('{image.HOME}/{CODE}').read_text()")],
-    "network_mode": "host",
-    "user": f"{image.USER}:{image.USER}",
-    "init": True,
-    "read_only": True,
-    "tmpfs": {"/tmp": "rw,noexec,nosuid,nodev,size=64m"},  # noqa: S108 - inside the container
-    "cap_drop": ["ALL"],
-    "security_opt": ["no-new-privileges:true"],
-    "mem_limit": MEMORY,
-    "memswap_limit": MEMORY,
-    "pids_limit": 512,
-    "restart_policy": {"Name": "unless-stopped"},
-    "log_config": {"type": "json-file", "config": {"max-size": "10m", "max-file": "3"}},
-    "volumes": {image.VOLUME: {"bind": str(image.HOME), "mode": "rw"}},
-}
+NETWORKING_LABEL = f"{image.LABEL}-networking"
+OWN_NETWORKS = (DEFAULT_NETWORK, "podman", "host")
+CONTAINER = ContainerDescription(
+    image=image.IMAGE,
+    name=image.CONTAINER,
+    command=["python3", "-c", bootstrap(AGENT, f"pathlib.Path('{image.HOME}/{CODE}').read_text()")],
+    labels={image.LABEL: ""},
+    user=f"{image.USER}:{image.USER}",
+    mounts=[Mount(image.VOLUME, str(image.HOME), writable=True)],
+    network=DEFAULT_NETWORK,
+    ports=[Port(image.PROMETHEUS_PORT, image.PROMETHEUS_PORT, image.LOOPBACK)],
+    memory_mib=512,
+    tmp_mib=64,
+    restart="unless-stopped",
+)
 START_SECONDS = 60.0
 """A busy machine needs half of it."""
-POLL_SECONDS = 0.2
-ATTEMPTS = 10
-RETRY_SECONDS = 1.0
+POLL_SECONDS = 0.5
+RACE_SECONDS = 20.0
+RACE_STATUSES = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.FORBIDDEN)
+"""The container is gone, is being replaced, or has joined a network meanwhile."""
+
+Registrations = Mapping[str, Mapping[str, Any]]
 
 
 def join(stack: str, registration: str) -> None:
     """Watch a stack, or watch it as it is now. Returns when Prometheus has its alerts."""
+    content = json.loads(registration)
+    require_valid_receivers(stack, content["receivers"], content.get("heartbeat"))
 
     def change(client: Any) -> None:
-        container = _provided(client)
+        container = find_container(client) or _create(client, networking.choose([content], client.info()))
         _put(container, {f"{image.STACKS}/{stack}.json": registration.encode()})
-        _forget_removed_stacks(client, container)
-        _require_free_ports(container)
-        container.start()
-        _await_alerts(container, stack)
+        stacks = _forget_removed_stacks(client, container)
+        container = _up_to_date(client, container, networking.choose(stacks.values(), client.info()))
+        _join_networks(client, container, stacks)
+        if container.status != "running":
+            _require_free_ports(container)
+            _put(container, _release_files())
+            container.start()
+        _await_registration(container, stack, registration)
 
     _repeated(change)
 
@@ -72,91 +87,131 @@ def leave(stack: str) -> None:
     """Stop watching a stack. Without any stack left, the container and its volume are removed."""
 
     def change(client: Any) -> None:
-        container = _found(client)
+        container = find_container(client)
         if container is None:
             return
         _put(container, {f"{image.STACKS}/{stack}.json": b""})
-        _forget_removed_stacks(client, container)
-        if not _stacks(container):
-            container.remove(force=True)
-            volume = client.volumes.get(image.VOLUME)
-            if image.LABEL in (volume.attrs.get("Labels") or {}):
-                volume.remove()
+        if stacks := _forget_removed_stacks(client, container):
+            _join_networks(client, container, stacks)
+            return
+        container.remove(force=True)
+        volume = client.volumes.get(image.VOLUME)
+        if image.LABEL in (volume.attrs.get("Labels") or {}):
+            volume.remove()
 
     _repeated(change)
 
 
 def watched_stacks() -> tuple[str, ...]:
     """The stacks that the container watches; none while it does not run."""
-    container = _found(docker_client(LOCAL_HOST))
+    container = find_container(docker_client(LOCAL_HOST))
     return tuple(_stacks(container)) if container is not None and container.status == "running" else ()
 
 
 def is_watched(stack: str) -> bool:
-    """Whether the container runs this release and knows the stack."""
-    container = _found(docker_client(LOCAL_HOST))
-    return (
-        container is not None
-        and container.status == "running"
-        and container.labels[image.LABEL] == _release_digest()
-        and stack in _stacks(container)
-    )
+    """Whether the container runs this release, knows the stack and is in its network."""
+    client = docker_client(LOCAL_HOST)
+    container = find_container(client)
+    if container is None or container.status != "running" or container.labels[image.LABEL] != _release_digest():
+        return False
+    known = _stacks(container).get(stack)
+    return known is not None and _needed_networks(client, container, {stack: known}).keys() <= _joined_networks(container).keys()
 
 
 def page_directions() -> str:
     """Where people find the live page."""
     if is_local(address_of()):
-        return PAGE_ADDRESS
-    port = image.PROMETHEUS_PORT
-    return f"{PAGE_ADDRESS} on the machine of the Docker engine; from here: ssh -L {port}:{image.LOOPBACK}:{port} THAT-MACHINE"
+        return image.PAGE_ADDRESS
+    forward = f"{image.PROMETHEUS_PORT}:{image.LOOPBACK}:{image.PROMETHEUS_PORT}"
+    return f"{image.PAGE_ADDRESS} on the machine of the Docker engine; from here: ssh -L {forward} THAT-MACHINE"
+
+
+def ask(path: str) -> str:
+    """An answer of Prometheus on this machine; empty while it does not answer."""
+    try:
+        return fetch((image.LOOPBACK, image.PROMETHEUS_PORT), path)
+    except OSError:
+        return ""
 
 
 def _repeated(change: Callable[[Any], None]) -> None:
     """Carry out a change, again when that of another process came in between: others may join or leave at any moment."""
     client = docker_client(LOCAL_HOST)
-    for attempt in range(1, ATTEMPTS + 1):
+
+    def attempt() -> None:
         try:
-            return change(client)
-        except ImageNotFound:
-            raise Unreachable(f"there is no image {image.IMAGE}; `make images ENGINE=monitoring` builds it") from None
+            change(client)
         except APIError as error:
-            if error.status_code not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT) or attempt == ATTEMPTS:
-                raise ToolkitError(f"the monitoring container cannot be changed: {error.explanation or error}") from None
-            time.sleep(RETRY_SECONDS)
-    return None
+            kind = Busy if error.status_code in RACE_STATUSES else ToolkitError
+            raise kind(f"the monitoring container cannot be changed: {error.explanation or error}") from None
+
+    retry("the monitoring container", attempt, RACE_SECONDS, POLL_SECONDS, on=Busy)
 
 
-def _found(client: Any) -> Any:
-    """The container, or None; raises ToolkitError when the name belongs to a container that is not ours."""
-    try:
-        container = client.containers.get(image.CONTAINER)
-    except NotFound:
-        return None
-    if image.LABEL not in container.labels:
-        raise ToolkitError(f"the container {image.CONTAINER} was not made by this project; rename it, then try again")
-    return container
+def describe(network: Networking) -> ContainerDescription:
+    """The container of this release."""
+    labels = {image.LABEL: _release_digest(), NETWORKING_LABEL: network.value}
+    found = replace(CONTAINER, labels=labels, environment={networking.VARIABLE: network.value})
+    if network is Networking.HOST:
+        return replace(found, network="host", ports=())
+    return replace(found, extra_hosts={networking.MACHINE: "host-gateway"}) if network is Networking.GATEWAY else found
 
 
-def _provided(client: Any) -> Any:
-    """The container with this release. An older one is replaced; what it has measured is on its volume."""
-    container, release = _found(client), _release_digest()
-    if container is not None and container.labels[image.LABEL] == release:
-        return container
-    if container is not None:
-        container.remove(force=True)
+def _create(client: Any, network: Networking) -> Any:
     volume = client.volumes.create(image.VOLUME, labels={image.LABEL: "data"})  # or the one that exists
     if image.LABEL not in (volume.attrs.get("Labels") or {}):
         raise ToolkitError(f"the volume {image.VOLUME} was not made by this project; remove it if its data is not needed")
-    container = client.containers.create(image.IMAGE, name=image.CONTAINER, labels={image.LABEL: release}, **OPTIONS)
-    _put(container, _release_files())
-    return container
+    return create_container(client, describe(network))
+
+
+def _up_to_date(client: Any, container: Any, network: Networking) -> Any:
+    """The container with this release and networking. Another one is replaced; its stacks and data are on the volume."""
+    if describe(network).labels.items() <= container.labels.items():
+        return container
+    container.stop()  # Alertmanager saves its silences and what it has sent
+    container.remove(force=True)
+    return _create(client, network)
+
+
+def _stack_networks(client: Any) -> dict[str, Any]:
+    """The networks of all stacks on the engine, by stack."""
+    label = f"{LABEL_PREFIX}.stack"
+    return {network["Labels"][label]: network for network in client.api.networks(filters={"label": label})}
+
+
+def _needed_networks(client: Any, container: Any, stacks: Registrations) -> dict[str, Any]:
+    """The networks that the container has to be in for `stacks`, by name."""
+    if container.attrs["HostConfig"]["NetworkMode"] == "host":
+        return {}
+    networks = _stack_networks(client)
+    near = (networks.get(stack) for stack, known in stacks.items() if not known.get(image.ELSEWHERE))
+    return {network["Name"]: network for network in near if network}
+
+
+def _joined_networks(container: Any) -> dict[str, str]:
+    """The ids of the stacks' networks that it is in, by name. They are empty until it starts."""
+    networks = container.attrs["NetworkSettings"]["Networks"] or {}
+    return {name: settings.get("NetworkID", "") for name, settings in networks.items() if name not in OWN_NETWORKS}
+
+
+def _join_networks(client: Any, container: Any, stacks: Registrations) -> None:
+    """Be in the networks of `stacks` and in no other: the container cannot start with one that is gone."""
+    needed, joined = _needed_networks(client, container, stacks), _joined_networks(container)
+    kept = {name for name, network in needed.items() if joined.get(name) in ("", name, network["Id"])}
+    for name in joined.keys() - kept:
+        client.api.disconnect_container_from_network(container.id, name, force=True)
+    for name in needed.keys() - kept:
+        # Docker might choose the address of a node that is down.
+        address = IPv4Network(needed[name]["IPAM"]["Config"][0]["Subnet"])[MONITORING_OCTET]
+        client.api.connect_container_to_network(container.id, name, ipv4_address=str(address))
 
 
 def _require_free_ports(container: Any) -> None:
     """Raises ToolkitError when another program listens where ours will."""
     if container.status not in ("created", "exited") or not is_local(address_of()):
         return
-    if taken := listening(image.PORTS):
+    ports: Iterable[int] = image.PORTS if container.labels[NETWORKING_LABEL] == Networking.HOST else [image.PROMETHEUS_PORT]
+    if taken := listening(ports):
         raise ToolkitError(
             f"monitoring needs port {min(taken)} of this machine, and another program listens there; "
             f"`ss -ltnp` names it. End it, then run the same command again"
@@ -171,7 +226,7 @@ def _release_files() -> dict[str, bytes]:
 
 def _release_digest() -> str:
     """Changes with everything that makes the container, so that `up` replaces an older one."""
-    return hashlib.sha256(repr((image.IMAGE, OPTIONS, sorted(_release_files().items()))).encode()).hexdigest()[:16]
+    return hashlib.sha256(repr((CONTAINER, sorted(_release_files().items()))).encode()).hexdigest()[:16]
 
 
 def _put(container: Any, files: Mapping[str, bytes]) -> None:
@@ -203,35 +258,22 @@ def _stacks(container: Any) -> dict[str, dict[str, Any]]:
     return {name.rpartition("/")[2].removesuffix(".json"): json.loads(content) for name, content in files.items()}
 
 
-def _forget_removed_stacks(client: Any, container: Any) -> None:
-    """Stacks whose network is gone were removed without a chance to leave."""
-    label = f"{LABEL_PREFIX}.stack"
-    existing = {network["Labels"][label] for network in client.api.networks(filters={"label": label})}
-    gone = [stack for stack, known in _stacks(container).items() if stack not in existing and not known.get(image.ELSEWHERE)]
+def _forget_removed_stacks(client: Any, container: Any) -> Registrations:
+    """Forget stacks whose network is gone: they were removed without a chance to leave. Returns the others."""
+    stacks, existing = _stacks(container), _stack_networks(client)
+    gone = [stack for stack, known in stacks.items() if stack not in existing and not known.get(image.ELSEWHERE)]
     if gone:
         _put(container, {f"{image.STACKS}/{stack}.json": b"" for stack in gone})
+    return {stack: known for stack, known in stacks.items() if stack not in gone}
 
 
-def _await_alerts(container: Any, stack: str) -> None:
-    """Wait until Prometheus has the rules of the stack; raises ToolkitError with the end of the log when it does not."""
-    deadline = time.monotonic() + START_SECONDS
-    while time.monotonic() < deadline:
-        if not is_local(address_of()) or f'"{stack}-roles"' in ask("/api/v1/rules?type=alert"):
-            return
-        time.sleep(POLL_SECONDS)
+def _await_registration(container: Any, stack: str, registration: str) -> None:
+    """Wait until the programs use this registration; raises ToolkitError with the end of the log when they do not."""
+    wait = Wait("monitoring to start", START_SECONDS, POLL_SECONDS)
+    while wait.pause():
         container.reload()  # raises NotFound when another process has removed it
+        with suppress(Unreachable):
+            if read_state(container, stack).registration == hashlib.sha256(registration.encode()).hexdigest():
+                return
     log = container.logs(tail=5).decode(errors="replace").strip()
     raise ToolkitError(f"monitoring does not start: {log or 'its log is empty'}; see `docker logs {image.CONTAINER}`")
-
-
-def ask(path: str) -> str:
-    """An answer of Prometheus; empty while it does not answer."""
-    connection = http.client.HTTPConnection(image.LOOPBACK, image.PROMETHEUS_PORT, timeout=5)
-    try:
-        connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.read().decode() if answer.status == HTTPStatus.OK else ""
-    except (OSError, http.client.HTTPException):
-        return ""
-    finally:
-        connection.close()

@@ -1,13 +1,14 @@
 """Metrics of stacks that no server reports: the disk under their volumes, and operations that are under way."""
 
 import json
-import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from topologies.monitoring import image
+from topologies.monitoring.disk_reporter import disk_metrics, disk_space
+from topologies.monitoring.exposition import label_text
 
 
 def stack_metrics(stacks: Mapping[str, Mapping[str, Any]]) -> str:
@@ -15,24 +16,18 @@ def stack_metrics(stacks: Mapping[str, Mapping[str, Any]]) -> str:
 
     The container's own volume shows the disk, because Docker's volumes are all on the same one unless somebody has moved them.
     """
-    disk = os.statvfs(image.HOME)
-    return "".join(metrics(stacks, disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize, _operations()))
+    return "".join(metrics(stacks, *disk_space(image.HOME), _operations()))
 
 
 def metrics(
     stacks: Mapping[str, Mapping[str, Any]], free: int, size: int, operations: Iterable[Mapping[str, str]]
 ) -> Iterator[str]:
-    """One line per series. The disks of other machines are unknown."""
+    """One line per series. Other machines report their disks themselves."""
     for stack, known in stacks.items():
-        yield f"redis_stack_info{{{_labels({'stack': stack, **known.get('info', {})})}}} 1\n"
+        yield f"redis_stack_info{{{label_text({'stack': stack, **known.get('info', {})})}}} 1\n"
         if not known.get(image.ELSEWHERE):
-            yield f'redis_disk_free_bytes{{stack="{stack}"}} {free}\n'
-            yield f'redis_disk_size_bytes{{stack="{stack}"}} {size}\n'
-    yield from sorted({f"redis_operation{{{_labels(one)}}} 1\n" for one in operations})
-
-
-def _labels(labels: Mapping[str, str]) -> str:
-    return ",".join(f"{name}={json.dumps(text, ensure_ascii=False)}" for name, text in labels.items())
+            yield from disk_metrics({"stack": stack}, free, size)
+    yield from sorted({f"redis_operation{{{label_text(labels)}}} 1\n" for labels in operations})
 
 
 def _operations(folder: Path = image.OPERATIONS) -> Iterator[Mapping[str, str]]:

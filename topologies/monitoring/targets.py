@@ -3,9 +3,8 @@
 from typing import Any
 
 from topologies.servers.node_connections import endpoint, helper_endpoint, inside_endpoint
-from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import LOOPBACK
-from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET
+from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, MONITORING_OCTET
 from topologies.stack.inventory import Inventory, NodeEntry
 
 USER = "monitor"
@@ -39,9 +38,18 @@ def scrape_targets(inventory: Inventory) -> list[dict[str, Any]]:
 
 def backup_targets(inventory: Inventory) -> list[dict[str, Any]]:
     """The backup agent in the same format; nothing for a stack without one."""
-    if not BackupSettings.model_validate(inventory.spec.get("backup", {})).needs_agent:
+    if not inventory.declared.backup.needs_agent:
         return []
     address = f"{inventory.network.address(AGENT_OCTET)}:{AGENT_METRICS_PORT}"
     if inventory.is_on_hosts:
         address = f"{LOOPBACK}:{helper_endpoint(inventory.nodes[0], AGENT_OCTET)[1]}"
     return [{"targets": [address], "labels": {"stack": inventory.stack}}]
+
+
+def disk_targets(inventory: Inventory) -> list[dict[str, Any]]:
+    """The disk reporter of each host in the same format; nothing for a stack on the engine of the monitoring container."""
+    places = {node.docker_host: helper_endpoint(node, MONITORING_OCTET) for node in inventory.nodes if inventory.is_on_hosts}
+    return [
+        {"targets": [f"{address}:{port}"], "labels": {"stack": inventory.stack, "docker_host": host}}
+        for host, (address, port) in places.items()
+    ]

@@ -13,11 +13,12 @@ from topologies.spec.field_paths import (
     choices,
     general_path,
     listed,
+    may_be_secret,
     names_in,
     near,
     takes,
 )
-from topologies.spec.problems import NO_VALUE, SpecFinding, show
+from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, show
 from topologies.spec.spellings import as_flag, time_unit
 
 SAVE_POINTS = "write save points as [seconds, changes], for example [[3600, 1], [60, 10000]]"
@@ -123,7 +124,7 @@ def _explain(error: ErrorDetails, data: Mapping[str, Any]) -> SpecFinding:
     if kind == "missing" and field == path_of(location):
         return SpecFinding(field, NO_VALUE, "is missing", _options(field, info))
     shown, value = _outermost(location, field, value, data)
-    return SpecFinding(shown, value, *_judgement(error, field, info, shown))
+    return SpecFinding(shown, HIDDEN if may_be_secret(field) else value, *_judgement(error, field, info, shown))
 
 
 def _judgement(error: ErrorDetails, field: str, info: FieldInfo, shown: str) -> tuple[str, str]:

@@ -88,6 +88,12 @@ def takes(info: FieldInfo, *kinds: type) -> bool:
     return any(part in kinds for part in _types(info.annotation))
 
 
+def may_be_secret(field: str) -> bool:
+    """Whether the field is a secret, or a section with one. A mistyped address of a webhook still has its token."""
+    inside = (info for path, info in all_fields().items() if f"{path}.".startswith(f"{general_path(field)}."))
+    return any(takes(info, SecretStr) or not info.repr for info in inside)
+
+
 def is_section(info: FieldInfo) -> bool:
     """Whether a field holds further fields or entries."""
     return section_of(info) is not None or any(get_origin(part) in (dict, Mapping) for part in _types(info.annotation))

@@ -1,7 +1,6 @@
 """Prometheus's own tool accepts the rules of every topology, and each alert fires in its case and in no other."""
 
 import io
-import json
 import tarfile
 from collections.abc import Mapping
 from typing import Any
@@ -12,9 +11,11 @@ import yaml
 from tests.live.docker_hosts import HOSTS
 from tests.live.harness import build_image, engine
 from tests.unit.observations import inventory_of
+from topologies.errors import InvalidInput
 from topologies.monitoring.alerts import ALERTS, rules
-from topologies.monitoring.container_config import alertmanager_config
 from topologies.monitoring.image import IMAGE
+from topologies.monitoring.receiver_check import require_valid_receivers
+from topologies.monitoring.receivers import receiver_block
 from topologies.spec.fields.monitoring import MonitoringSettings
 
 SECONDS = 600
@@ -42,6 +43,11 @@ HEALTHY = {
     f"redis_memory_max_bytes{{{PRIMARY}}}": always(256 * MIB),
     f'redis_instance_info{{{PRIMARY}, role="master", maxmemory_policy="noeviction"}}': always(1),
     f"redis_rejected_connections_total{{{PRIMARY}}}": always(3),
+    f"redis_connected_clients{{{PRIMARY}}}": always(70),
+    f"redis_max_clients{{{PRIMARY}}}": always(100),
+    f"redis_loading_dump_file{{{PRIMARY}}}": always(0),
+    f"redis_rdb_changes_since_last_save{{{PRIMARY}}}": "0+1x599",
+    'redis_alert_delivery_failed{stack="shop", receiver="slack"}': always(0),
     f"redis_rdb_last_bgsave_status{{{PRIMARY}}}": always(1),
     f"redis_aof_last_write_status{{{PRIMARY}}}": always(1),
     f"redis_aof_last_bgrewrite_status{{{PRIMARY}}}": always(1),
@@ -85,6 +91,18 @@ RESTORED = {
     'redis_operation{stack="shop", operation="restore", phase=""}': "1x400 stale",
 }
 LAG = f'redis_connected_slave_lag_seconds{{{PRIMARY}, slave_ip="10.213.7.58"}}'
+REJECTED = f'redis_commands_rejected_calls_total{{{PRIMARY}, cmd="hset"}}'
+UNCOUNTED = {f'redis_errors_total{{{PRIMARY}, err="ERRORSTATS_DISABLED"}}': always(1), REJECTED: "0+3x599"}
+FULL = {f"redis_memory_used_bytes{{{PRIMARY}}}": always(257 * MIB)}
+NO_WRITE = {f"redis_rdb_changes_since_last_save{{{PRIMARY}}}": always(5)}
+HOST_A = 'stack="shop", docker_host="a"'
+ON_HOST_A = {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(1)}
+
+
+def obstacle(cause: str, values: str = always(1)) -> dict[str, str]:
+    return {f'redis_node_obstacle{{{PRIMARY}, cause="{cause}"}}': values}
+
+
 CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("sentinel", {}, 599, set()),
     ("cluster", {}, 599, set()),
@@ -121,6 +139,23 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", {'redis_backup_problems{stack="shop"}': always(1)}, 100, {"RedisBackupProblem"}),
     ("cluster", {'up{stack="shop", job="backups"}': always(0)}, 100, {"RedisBackupProblem"}),
     ("sentinel", {f"redis_certificate_alarm_seconds{{{PRIMARY}}}": always(30)}, 60, {"RedisCertificateExpires"}),
+    ("cluster", UNCOUNTED | FULL, 120, {"RedisWritesRefused", "RedisMemoryAlmostFull"}),
+    ("cluster", UNCOUNTED | NO_WRITE, 120, {"RedisWritesRefused"}),
+    ("cluster", UNCOUNTED, 120, set()),  # redirections
+    ("cluster", UNCOUNTED | NO_WRITE | {REJECTED: "0x59 1x540"}, 110, set()),  # a single one, on an idle server
+    ("cluster", obstacle("script"), 30, {"RedisScriptBlocks"}),
+    ("cluster", obstacle("login"), 60, {"RedisMonitoringLockedOut"}),
+    ("cluster", obstacle("maxclients"), 30, {"RedisConnectionsRejected"}),
+    ("cluster", obstacle("maxclients", "_x27 1x3 stale"), 30, set()),  # Docker's proxy, while a server starts
+    ("cluster", {f"redis_loading_dump_file{{{PRIMARY}}}": always(1)}, 60, {"RedisPrimaryLoading"}),
+    ("cluster", {f"redis_cluster_connections{{{PRIMARY}}}": always(12)}, 60, {"RedisConnectionsAlmostFull"}),
+    ("sentinel", {f"redis_connected_clients{{{PRIMARY}}}": always(81)}, 60, {"RedisConnectionsAlmostFull"}),
+    ("sentinel", {f"redis_certificate_expires_seconds{{{PRIMARY}}}": always(30)}, 60, {"RedisCertificateExpired"}),
+    ("sentinel", {f"redis_disk_free_bytes{{{HOST_A}}}": always(900 * MIB)}, 60, {"RedisDiskAlmostFull"}),
+    ("sentinel", ON_HOST_A | {f'up{{{HOST_A}, job="disks"}}': always(0)}, 100, {"RedisMetricsMissing"}),
+    ("cluster", {f'up{{{PRIMARY}, job="redis"}}': always(0)}, 100, {"RedisMetricsMissing"}),
+    ("cluster", {f"redis_node_up{{{node}}}": "1x9 stale" for node in (PRIMARY, REPLICA)}, 100, {"RedisMetricsMissing"}),
+    ("cluster", {'redis_alert_delivery_failed{stack="shop", receiver="slack"}': always(1)}, 60, {"RedisAlertsUndelivered"}),
     ("cluster", RESTORED, 300, set()),
     ("cluster", RESTORED, 590, {"RedisNodeDown", "RedisShardWithoutPrimary"}),
     ("sentinel", {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(0)}, 100, {"RedisNodeDown", "RedisHostDown"}),
@@ -183,8 +218,23 @@ def test_each_alert_fires_in_its_case_only(topology: str) -> None:
 def test_alertmanager_accepts_the_receivers() -> None:
     email = {"to": "ops@example.com", "sender": "redis@example.com", "server": "smtp.example.com:587", "username": "ops"}
     settings = MonitoringSettings.model_validate({"webhook": "https://example.com/x", "email": {**email, "password": "s3cret"}})
-    config = alertmanager_config({"shop": settings.receivers, "other": MonitoringSettings().receivers})
-    promtool({"alertmanager.json": json.dumps(config)}, "amtool check-config alertmanager.json")
+    build_image("monitoring")
+    require_valid_receivers("shop", receiver_block(settings), "https://example.com/heartbeat")
+
+
+@pytest.mark.parametrize(
+    ("block", "reason"),
+    [
+        ({"slak_configs": [{}]}, "field slak_configs not found"),
+        ({"webhook_configs": [{"url": "s3cret/x"}]}, "unsupported scheme"),
+        ({"webhook_configs": [{"url": "https://example.com", "http_config": {"tls_config": {"ca": "x"}}}]}, "CA cert"),
+    ],
+)
+def test_receivers_with_which_alertmanager_would_not_start_are_refused(block: dict[str, Any], reason: str) -> None:
+    build_image("monitoring")
+    with pytest.raises(InvalidInput, match=reason) as refusal:
+        require_valid_receivers("shop", block)
+    assert "s3cret" not in str(refusal.value)
 
 
 def test_every_alert_has_a_case() -> None:

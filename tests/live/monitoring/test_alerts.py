@@ -1,6 +1,6 @@
 """Every alert of a cluster is raised by its own fault. All faults come at once, each where it does not hide another one.
 
-Those that need sentinels or encryption are in test_monitoring.py, that of the disk in test_monitoring_trouble.py.
+The other files of this folder raise those that need sentinels, encryption, a small disk, receivers or a server that is blocked.
 """
 
 import re
@@ -29,7 +29,10 @@ SPEC = {
     **SMALL, "topology": "cluster", "cluster": {"node_timeout_seconds": 2},
     "backup": {"schedule": "0 3 * * *", "objectives": {"rehearsal_hours": 0.05}},  # RedisBackupProblem, as there is none
 }  # fmt: skip
-ELSEWHERE = {"RedisDiskAlmostFull"}
+ELSEWHERE = {
+    "RedisDiskAlmostFull", "RedisScriptBlocks", "RedisPrimaryLoading", "RedisConnectionsAlmostFull", "RedisMonitoringLockedOut",
+    "RedisMetricsMissing", "RedisAlertsUndelivered",
+}  # fmt: skip
 LONGEST_SECONDS = 240
 """An alert that waits for 2 minutes, and some scrapes, on a busy machine."""
 GROWING_SECONDS = 100

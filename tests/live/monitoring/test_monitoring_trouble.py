@@ -61,8 +61,8 @@ def is_watched(stack: Stack) -> str:
 @pytest.mark.may_skip
 class TestTrouble:
     def test_a_port_that_is_taken_is_named(self, stack: Stack) -> None:
-        with socket.create_server((image.LOOPBACK, image.EXPORTER_PORT)):
-            stack.up().failed().says(f"port {image.EXPORTER_PORT}")
+        with socket.create_server((image.LOOPBACK, image.PROMETHEUS_PORT)):
+            stack.up().failed().says(f"port {image.PROMETHEUS_PORT}")
         stack.up().ok()
         wait_until("the first metrics", lambda: is_watched(stack), 30)
 

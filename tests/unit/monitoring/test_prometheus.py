@@ -48,7 +48,7 @@ def test_a_cache_may_be_full() -> None:
     assert "RedisNotAsDeclared" in names
 
 
-def test_disks_of_other_machines_are_not_watched() -> None:
+def test_disks_of_other_machines_are_watched_too() -> None:
     hosts = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", 1)}
     assert "RedisDiskAlmostFull" in alerts()
-    assert "RedisDiskAlmostFull" not in alerts(tls="required", hosts=hosts)
+    assert "RedisDiskAlmostFull" in alerts(tls="required", hosts=hosts)

@@ -9,12 +9,13 @@ from pydantic import ValidationError
 from tests.unit.observations import inventory_of
 from topologies.monitoring import stack_metrics
 from topologies.monitoring.container_config import alertmanager_config
+from topologies.monitoring.programs import receivers
 from topologies.monitoring.registration import registration
 from topologies.monitoring.roles import metrics
 from topologies.plan.addresses import addressing
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.stack import Spec
-from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET
+from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, MONITORING_OCTET
 
 WEBHOOK = "https://hooks.example.com/s3cret"
 EMAIL = {
@@ -38,16 +39,27 @@ def test_every_server_is_watched() -> None:
 
 
 def test_alerts_go_to_the_receivers_of_their_stack() -> None:
-    receivers = registered(webhook=WEBHOOK, email=EMAIL)["receivers"]
-    config = alertmanager_config({"shop": receivers})
-    assert config["route"]["routes"] == [{"matchers": ['stack="shop"'], "receiver": "shop"}]
-    assert config["receivers"][1]["webhook_configs"] == [{"url": WEBHOOK}]
+    config = alertmanager_config(receivers({"shop": registered(webhook=WEBHOOK, email=EMAIL, heartbeat=WEBHOOK)}))
+    routes = [(route["matchers"], route["receiver"], route.get("continue")) for route in config["route"]["routes"]]
+    assert routes == [
+        (['stack="shop"'], "shop/email", True),
+        (['stack="shop"'], "shop", True),
+        (['heartbeat="shop"'], "shop/heartbeat", None),
+    ]
+    assert config["receivers"][2]["webhook_configs"] == [{"url": WEBHOOK}]
     assert config["receivers"][1]["email_configs"][0]["auth_password"] == "s3cret"
 
 
 def test_the_inventory_has_no_secret_of_a_receiver() -> None:
-    spec = Spec.model_validate({"topology": "standalone", "monitoring": {"webhook": WEBHOOK, "email": EMAIL}})
-    assert "s3cret" not in json.dumps(spec.as_data())
+    addresses = dict.fromkeys(("webhook", "slack", "teams", "discord", "heartbeat"), WEBHOOK)
+    others = {
+        "email": EMAIL,
+        "pagerduty": {"routing_key": "s3cret"},
+        "telegram": {"bot_token": "1:s3cret", "chat_id": -5},
+        "alertmanager": {"opsgenie_configs": [{"api_key": "s3cret"}]},
+    }
+    spec = Spec.model_validate({"topology": "standalone", "monitoring": addresses | others})
+    assert "s3cret" not in json.dumps(spec.as_data()) + repr(spec)
     assert Spec.model_validate(spec.as_data()).monitoring
 
 
@@ -87,6 +99,10 @@ def test_nodes_and_agent_of_a_stack_on_several_hosts_are_asked_at_their_publishe
     found = json.loads(registration(outputs, {"monitor": "s3cret"}, MonitoringSettings()))
     assert {target["targets"][0].partition("@10.0.0.")[2][:1] for target in found["targets"]} == {"1", "2", "3"}
     assert found["backups"][0]["targets"] == [f"127.0.0.1:{addressing(7).host_port(AGENT_OCTET)}"]
+    port = addressing(7).host_port(MONITORING_OCTET)
+    disks = {disk["labels"]["docker_host"]: disk["targets"] for disk in found["disks"]}
+    assert disks == {name: [f"{host['address']}:{port}"] for name, host in hosts.items()}
+    assert registered()["disks"] == []
 
 
 def test_a_server_without_an_answer_is_down() -> None:

@@ -2,32 +2,22 @@
 
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from threading import Thread
 from typing import Any
 
 from topologies.backup.agent.health import judge
 from topologies.backup.agent.tasks import AgentState
-from topologies.backup.job.job_context import AGENT_STATE, JobContext
+from topologies.backup.job.job_context import JobContext
 from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
+from topologies.backup.repository.home import AGENT_STATE
+from topologies.monitoring.exposition import metrics_server
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
 
 
 def serve(job: JobContext) -> None:
     """Answer in the background for as long as the agent runs."""
-
-    class Handler(BaseHTTPRequestHandler):
-        timeout = 5
-
-        def do_GET(self) -> None:
-            self.send_response(200)
-            self.end_headers()
-            self.wfile.write("".join(current_metrics(job)).encode())
-
-        def log_message(self, *_: object) -> None:
-            """Nothing: there is a request every 15 seconds."""
-
-    Thread(target=HTTPServer(("", AGENT_METRICS_PORT), Handler).serve_forever, daemon=True).start()
+    server = metrics_server(("", AGENT_METRICS_PORT), lambda _: "".join(current_metrics(job)))
+    Thread(target=server.serve_forever, daemon=True).start()
 
 
 def current_metrics(job: JobContext) -> Iterator[str]:

@@ -9,6 +9,7 @@ const GAP_SECONDS = 15;
 const ALERTS_SHOWN = 3; // of each kind
 const GAUGES = [
   "redis_node_up", "redis_node_role", "redis_node_link_up", "redis_connected_clients", "redis_memory_used_bytes", "redis_memory_max_bytes",
+  "redis_node_obstacle",
 ];
 const COMMANDS = 'rate(redis_commands_processed_total{kind="data"}[1m])';
 const meanLatency = (by) => `sum by (${by}) (rate(redis_commands_duration_seconds_total[1m]))
@@ -21,6 +22,7 @@ const HISTORIES = {
   operations: "redis_operation",
   alerts: 'max by (stack, alertname) (ALERTS{alertstate="firing"})',
 };
+const OBSTACLES = { maxclients: "too many clients", script: "script blocks", login: "login refused", certificate: "bad certificate" };
 const SIGNS = { met: "M5 13l4 4L19 7", missed: "M6 6l12 12M18 6L6 18", unknown: "M12 6v7M12 17v.5" };
 
 async function ask(path, parameters) {
@@ -52,11 +54,11 @@ async function observe() {
   const names = Object.keys(HISTORIES);
   const [gauges, commands, latency, facts, alerts, ...ranges] = await Promise.all([
     query(`{__name__=~"${GAUGES.join("|")}"}`), query(COMMANDS), query(meanLatency("stack, node")),
-    query('{__name__=~"redis_backup_.*|redis_stack_info|redis_operation"}'), ask("alerts", {}), ...names.map((name) => range(HISTORIES[name])),
+    query('{__name__=~"redis_backup_.*|redis_stack_info|redis_operation|redis_alert_delivery_failed"}'), ask("alerts", {}), ...names.map((name) => range(HISTORIES[name])),
   ]);
   const stacks = new Map();
   const stackOf = ({ metric }) => {
-    if (!stacks.has(metric.stack)) stacks.set(metric.stack, { name: metric.stack, nodes: new Map(), operations: [], facts: {}, info: {}, history: {} });
+    if (!stacks.has(metric.stack)) stacks.set(metric.stack, { name: metric.stack, nodes: new Map(), operations: [], undelivered: [], facts: {}, info: {}, history: {} });
     return stacks.get(metric.stack);
   };
   const note = (series, name) => {
@@ -65,6 +67,7 @@ async function observe() {
     const node = nodes.get(metric.node) ?? { name: metric.node, shard: "", kind: "data" };
     nodes.set(metric.node, Object.assign(node, { shard: metric.shard ?? node.shard, kind: metric.kind ?? node.kind, [name]: Number(value[1]) }));
     if (metric.__name__ === "redis_node_role") node.role = metric.role;
+    if (metric.__name__ === "redis_node_obstacle") node.obstacle = OBSTACLES[metric.cause];
   };
   gauges.forEach((series) => note(series, series.metric.__name__));
   commands.forEach((series) => note(series, "commands"));
@@ -72,6 +75,7 @@ async function observe() {
   facts.forEach((series) => {
     const stack = stackOf(series);
     if (series.metric.__name__ === "redis_operation") stack.operations.push(series.metric);
+    else if (series.metric.receiver) stack.undelivered.push(...(Number(series.value[1]) ? [series.metric] : []));
     else if (series.metric.__name__ === "redis_stack_info") stack.info = series.metric;
     else stack.facts[series.metric.__name__.replace("redis_backup_", "")] = Number(series.value[1]);
   });
@@ -85,7 +89,7 @@ async function observe() {
       .filter((stack) => stack.nodes.size)
       .map((stack) => ({ ...stack, nodes: [...stack.nodes.values()].sort((a, b) => order(a).localeCompare(order(b))) }))
       .sort((a, b) => a.name.localeCompare(b.name)),
-    alerts: alerts.alerts.filter((alert) => alert.state === "firing"),
+    alerts: alerts.alerts.filter((alert) => alert.state === "firing" && alert.labels.stack), // a heartbeat has no stack
   };
 }
 
@@ -93,7 +97,7 @@ async function observe() {
 
 function roleOf(node) {
   if (node.redis_node_up === undefined) return pill("unknown", "unknown");
-  if (!node.redis_node_up) return pill("false", "down");
+  if (!node.redis_node_up) return pill("false", node.obstacle ?? "down");
   if (node.kind === "sentinel") return pill("within", "sentinel");
   return node.role === "primary" ? pill("true", "primary") : pill(node.redis_node_link_up === 0 ? "false" : "within", node.role ?? "unknown");
 }
@@ -195,7 +199,7 @@ const alertLine = ({ annotations, activeAt }, end) =>
   `${escape(annotations.summary)} <span class="soft small">${duration(end - Date.parse(activeAt) / 1000)} ago</span>`;
 
 function section(stack, alerts, end, width) {
-  const { name, nodes, operations, info } = stack;
+  const { name, nodes, operations, undelivered, info } = stack;
   const own = alerts.filter((alert) => alert.labels.stack === name);
   const data = nodes.filter((node) => node.kind === "data");
   const answering = nodes.filter((node) => node.redis_node_up).length;
@@ -209,10 +213,14 @@ function section(stack, alerts, end, width) {
       ${same.slice(0, ALERTS_SHOWN).map((alert) => alertLine(alert, end)).join("<br>")}${more}
       <br><span class="soft small">first run <code>${escape(annotations.command)}</code></span></li>`;
   });
+  for (const { receiver, reason } of undelivered) {
+    listed.push(`<li>${pill("false", "not delivered")} notifications do not reach ${escape(receiver)}: ${escape(reason)}
+      <br><span class="soft small">correct the receiver, then run <code>redis-topologies alerts test --stack ${escape(name)}</code></span></li>`);
+  }
   const busy = operations.map(({ operation, phase }) => `<span>under way <b>${escape(operation)}${phase ? `, ${escape(phase)}` : ""}</b></span>`);
   return `<section class="card" data-stack="${escape(name)}"><h2>${escape(name)}</h2>
     <div class="facts">${info.topology ? `<span>${escape(info.topology)}, ${escape(info.engine)}</span>` : ""}${busy.join("")}</div>
-    ${own.length ? `<ul class="alerts">${listed.join("")}</ul>` : ""}
+    ${listed.length ? `<ul class="alerts">${listed.join("")}</ul>` : ""}
     <div class="tiles">${tile("nodes that answer", `${answering}<small>of ${nodes.length}</small>`, "", answering < nodes.length ? "bad" : "")}
     ${tile("commands/s", short(sum(data, "commands")))}${tile("clients", sum(data, "redis_connected_clients"))}
     ${tile("memory", megabytes(sum(data, "redis_memory_used_bytes")), `of ${megabytes(sum(data, "redis_memory_max_bytes"))}`)}
@@ -247,8 +255,10 @@ async function refresh() {
     document.getElementById("updated").textContent = `As of ${new Date().toLocaleTimeString()}`;
     const down = stacks.flatMap(({ name, nodes }) => nodes.filter((node) => node.redis_node_up === 0).map((node) => `${node.name} of ${name}`));
     const affected = [...new Set(alerts.map((alert) => alert.labels.stack))].sort();
+    const unheard = stacks.filter(({ undelivered }) => undelivered.length).map(({ name }) => name);
     if (!stacks.length) showVerdict("unknown", "No data yet", "The first numbers come within 15 seconds.");
     else if (alerts.length) showVerdict(alerts.some(({ labels }) => labels.severity === "critical") ? "missed" : "unknown", `${alerts.length} ${alerts.length > 1 ? "alerts" : "alert"}`, `Look at ${affected.join(", ")}.`);
+    else if (unheard.length) showVerdict("missed", "Alerts do not arrive", `Look at ${unheard.join(", ")}.`);
     else if (down.length) showVerdict("unknown", "No alert yet", `${down.join(", ")} ${down.length > 1 ? "are" : "is"} down.`);
     else showVerdict("met", "No alerts", `${stacks.length} ${stacks.length > 1 ? "stacks are" : "stack is"} watched.`);
   } catch (error) {
