@@ -24,9 +24,10 @@ from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
 from topologies.health.observation import Observation, look
-from topologies.health.problem_types import PlainProblem, Problem, StackState
+from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
 from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
+from topologies.monitoring.problems import with_monitoring
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
 from topologies.security.rotation_phases import config_key, parse
@@ -142,6 +143,12 @@ def with_backups(judged: StackVerdict, backups: BackupHealth | None) -> StackVer
     )
 
 
+def judge(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
+    """The verdict on the nodes of a stack, its backups and its monitoring."""
+    judged = with_backups(examine(fleet, access, observation), look_at_backups(access.inventory))
+    return with_monitoring(judged, access.inventory)
+
+
 def main(
     stack: StackOption,
     as_json: JsonOption = False,
@@ -159,14 +166,23 @@ def main(
             hints += (warning,)
         if watch:
             _watch(fleet, access, hints, as_json, interval)
-        judged = with_backups(examine(fleet, access, first), look_at_backups(access.inventory))
+        judged = judge(fleet, access, first)
         if as_json:
             print_json(data(first, access.inventory, judged, hints))
         elif first.answering:
             make_console().print(view(first, access.inventory, judged, hints), crop=False)
         else:
-            raise Unreachable(f"stack {stack}: {judged.reasons[0]}; run `redis-topologies up --stack {stack}`")
+            raise Unreachable(_without_answer(judged, access.inventory))
     return exit_code_of(first, judged)
+
+
+def _without_answer(judged: StackVerdict, inventory: Inventory) -> str:
+    """The one message about a stack of which no node answers."""
+    problem = judged.problems[0]
+    advice = _advice(problem, inventory)
+    return f"stack {inventory.stack}: {problem.text}" + (
+        f"; run `{advice}`" if problem.remedy == UP else f"\nwhat helps: {advice}"
+    )
 
 
 def _rotation_hints(inventory: Inventory) -> tuple[str, ...]:
@@ -183,7 +199,7 @@ def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, 
 
     def refreshed() -> tuple[Observation, StackVerdict]:
         observation = look(fleet, access.inventory)
-        return observation, with_backups(examine(fleet, access, observation), look_at_backups(access.inventory))
+        return observation, judge(fleet, access, observation)
 
     def repeat(show: Callable[[Observation, StackVerdict], None]) -> None:
         while True:
