@@ -83,9 +83,11 @@ def _open(link: Link, ports: Mapping[str, str]) -> Reply:
     return link.ask("CONFIG", "SET", *(word for pair in values.items() for word in pair))
 
 
-def _read_certificate_again(link: Link) -> Reply:
+def _read_certificate_again(link: Link) -> None:
     """Setting the same files again is how a server learns of a renewed certificate. Open connections go on."""
-    return link.ask("CONFIG", "SET", *(word for pair in certificate_files(link.node).items() for word in pair))
+    link.ask("CONFIG", "SET", *(word for pair in certificate_files(link.node).items() for word in pair))
+    if link.certificate and link.certificate.fingerprint != link.node.certificate:
+        link.close()  # only a new connection shows the new certificate
 
 
 def _announce(link: Link, inventory: Inventory, live: Mapping[str, str]) -> None:
