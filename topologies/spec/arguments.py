@@ -126,6 +126,8 @@ class EmailArgs(TypedDict, total=False):
     """login at the mail server; none without it"""
     password: str | None
     """its password"""
+    ca: str | None
+    """certificate of the authority of a mail server of your own, in PEM form"""
 
 
 class EndpointSettingsArgs(TypedDict, total=False):
@@ -191,6 +193,26 @@ class MemoryArgs(TypedDict, total=False):
     """share of maxmemory kept free for a snapshot under writes (61 % measured)"""
 
 
+class PagerDutyArgs(TypedDict, total=False):
+    """Alerts as incidents in PagerDuty."""
+
+    routing_key: Required[str]
+    """integration key of a service, for the Events API v2"""
+    url: str | None
+    """address of the Events API, for example that of the EU region"""
+
+
+class TelegramArgs(TypedDict, total=False):
+    """Alerts as messages of a Telegram bot."""
+
+    bot_token: Required[str]
+    """token of the bot"""
+    chat_id: Required[int]
+    """number of the chat; that of a group is negative"""
+    api_url: str | None
+    """address of a Bot API server of your own"""
+
+
 class MonitoringSettingsArgs(TypedDict, total=False):
     """Where alerts go. They are always on the live page."""
 
@@ -198,6 +220,20 @@ class MonitoringSettingsArgs(TypedDict, total=False):
     """address that gets every alert as JSON, in the format of Alertmanager"""
     email: EmailArgs | None
     """send alerts by e-mail"""
+    slack: str | None
+    """address of an incoming webhook of Slack"""
+    teams: str | None
+    """address of a workflow of Microsoft Teams"""
+    discord: str | None
+    """address of a webhook of Discord"""
+    pagerduty: PagerDutyArgs | None
+    """open incidents in PagerDuty"""
+    telegram: TelegramArgs | None
+    """send alerts to a Telegram chat"""
+    alertmanager: Mapping[str, object] | None
+    """any other receivers, in Alertmanager's syntax: {opsgenie_configs: [{api_key: KEY}]}"""
+    heartbeat: str | None
+    """address of a dead man's switch, which gets a request every minute while monitoring works"""
 
 
 class NetworkArgs(TypedDict, total=False):
