@@ -31,7 +31,14 @@ PLUGIN_MIRRORS = "PULUMI_PLUGIN_DOWNLOAD_URL_OVERRIDES"
 VERSION_SECONDS = 30
 PROBE_SECONDS = 5
 DOWNLOAD_SECONDS = 900
-INSTALLER = "import sys; from pulumi.automation import PulumiCommand; PulumiCommand.install(root=sys.argv[1])"
+INSTALLER = """
+import subprocess, sys
+from pulumi.automation import PulumiCommand
+try:
+    PulumiCommand.install(root=sys.argv[1])
+except subprocess.CalledProcessError as error:
+    sys.exit(error.output.decode(errors="replace").strip() or str(error))
+"""
 """Automation API's installer. It has no timeout, so it runs in a process of its own."""
 
 

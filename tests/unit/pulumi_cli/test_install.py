@@ -110,9 +110,9 @@ def test_pulumi_and_its_plugin_are_downloaded_once(tmp_path):
     assert [line.split()[0] for line in lines] == ["downloading", "installing"]
 
 
-def test_a_failed_download_leaves_nothing_behind(tmp_path, site):
-    script(site / "install.sh", '#!/bin/sh\nmkdir -p "$3/bin"; exit 7\n')
-    with pytest.raises(Unreachable, match=r"could not be downloaded: .*exit status 7"):
+def test_a_failed_download_says_why_and_leaves_nothing_behind(tmp_path, site):
+    script(site / "install.sh", '#!/bin/sh\nmkdir -p "$3/bin"; curl\n')
+    with pytest.raises(Unreachable, match=r"could not be downloaded: .*curl: not found"):
         provide_pulumi(print)
     assert list((tmp_path / "cache").iterdir()) == []
 
