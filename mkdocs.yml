@@ -42,6 +42,7 @@ nav:
       - When something is wrong: guide/trouble.md
       - Which commands run together: guide/locks.md
       - Monitoring: guide/monitoring.md
+      - Notifications: guide/notifications.md
       - Change the topology: guide/change.md
       - Change parameters: guide/parameters.md
       - Upgrade: guide/upgrade.md

@@ -40,6 +40,9 @@ GROUPS = {
         "status": Listed("Show every node as it is now, and a verdict.", ("--stack cluster", "--stack cache --project ~/shop")),
         "logs": Listed("Show the logs of the nodes.", ("--stack cluster", "node-1-1 --stack cluster --follow")),
         "console": Listed("Print the address of the live page.", ("--json",)),
+        "alerts": Listed(
+            "List, test and silence the alerts of a stack.", ("list --stack cluster", "test --stack cluster", "silence 2h")
+        ),
         "drift": Listed("Show what differs from the spec.", ("--stack cluster",)),
         "advise": Listed("Find out what to change in a running stack.", ("--stack cluster",)),
         "metrics-config": Listed("Write the configuration of your own Prometheus.", ("--stack cluster",)),
