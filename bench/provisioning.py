@@ -18,9 +18,9 @@ from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
+from topologies.pulumi_cli.backend import local_backend
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access
-from topologies.stack.ownership import local_backend
 
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
 ADDRESS_INDEX = 63

@@ -5,10 +5,7 @@ from pathlib import Path
 
 PACKAGE = Path(__file__).resolve().parent
 PROJECT_FOLDER = PACKAGE.parent
-"""The folder with Pulumi.yaml, configs/ and scripts/."""
-
-IS_CHECKOUT = (PROJECT_FOLDER / "Pulumi.yaml").exists()
-"""False where this package is installed without its repository."""
+"""The folder around the package: in a checkout, that with Pulumi.yaml, configs/ and scripts/."""
 
 NODE_SCRIPTS = PACKAGE / "node"
 """Shell scripts that run inside the nodes."""

@@ -15,6 +15,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, 
 if TYPE_CHECKING:
     from topologies.converge.leaving_nodes import Change
     from topologies.converge.temporary_replicas import Surge
+    from topologies.pulumi_cli.pulumi_stack import PulumiStack
     from topologies.stack.inventory import Access
 
 
@@ -71,13 +72,20 @@ def _kept(props: dict[str, Any]) -> dict[str, Any]:
     return outputs
 
 
+def _home(name: str | None) -> "PulumiStack":
+    from topologies.pulumi_cli.pulumi_stack import PulumiStack  # noqa: PLC0415
+    from topologies.pulumi_cli.workspace import Workspace  # noqa: PLC0415
+
+    return PulumiStack(name, Workspace(Path.cwd()))
+
+
 def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
     """Why the settings of this clone must not be deployed."""
     from topologies.stack.deployed_settings import Deployed, of_credentials, refusal  # noqa: PLC0415
-    from topologies.stack.stack_tags import PulumiStack  # noqa: PLC0415
+    from topologies.stack.stack_config import StackConfig  # noqa: PLC0415
 
     local = Deployed.model_validate_json(news["settings"]).values
-    return refusal(news["stack"], local, of_credentials(PulumiStack(news["stack"], Path.cwd()), olds))
+    return refusal(StackConfig(news["stack"], Path.cwd()), local, of_credentials(_home(news["stack"]), olds))
 
 
 def _moved(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
@@ -188,9 +196,8 @@ class ConvergenceProvider(ResourceProvider):
         from topologies.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
         from topologies.stack.inventory import Inventory  # noqa: PLC0415
         from topologies.stack.kept import keep  # noqa: PLC0415
-        from topologies.stack.stack_tags import PulumiStack  # noqa: PLC0415
 
-        home = PulumiStack(_props.get("pulumi_stack"), Path.cwd())
+        home = _home(_props.get("pulumi_stack"))
         if home.name and home.is_callable:  # else the next `up` warns of its new passwords
             keep(home, only=_props["inventory"]["stack"])
         remove_leftover_replicas(Inventory.model_validate(_props["inventory"]))
@@ -298,8 +305,8 @@ def _monitored(props: dict[str, Any]) -> dict[str, Any]:
 
 def _restored(props: dict[str, Any]) -> str:
     from topologies.backup.restore.into_new_stack import restore_new_stack  # noqa: PLC0415
+    from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
     from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
-    from topologies.stack.parent_process import end_with_parent  # noqa: PLC0415
 
     end_with_parent()
     access = Access(inventory=Inventory.model_validate(props["inventory"]), credentials=Credentials.of(props["credentials"]))
@@ -379,8 +386,8 @@ class GateProvider(ResourceProvider):
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         from topologies.converge.replacement_gate import await_turn  # noqa: PLC0415
         from topologies.errors import CheckFailed  # noqa: PLC0415
+        from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
         from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
-        from topologies.stack.parent_process import end_with_parent  # noqa: PLC0415
 
         known = _not_in_state.get(_news["revision"], {})
         if known.get("is_missing"):
@@ -419,7 +426,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     from topologies.converge.scaling import reshape  # noqa: PLC0415
     from topologies.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
     from topologies.hosts.left_volumes import mark_left_volumes  # noqa: PLC0415
-    from topologies.stack.parent_process import end_with_parent  # noqa: PLC0415
+    from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
 
     def report(line: str) -> None:
         print(line, flush=True)

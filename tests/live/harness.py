@@ -35,13 +35,14 @@ from topologies.hosts.docker_client import docker_client
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of
+from topologies.pulumi_cli.backend import local_backend
 from topologies.servers.node_connections import Fleet
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.load import load_spec
 from topologies.spec.ports_and_subnets import default_subnet
 from topologies.stack.inventory import Access, parse_access
-from topologies.stack.ownership import local_backend, owner_id
-from topologies.temporary_stack import remove_abandoned
+from topologies.stack.ownership import owner_id
+from topologies.throwaway.removal import remove_abandoned
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 PREFIX = "t-"
@@ -406,7 +407,7 @@ class Stack:
             client.volumes.get(f"redis-{self.name}-config").remove()
         for purpose in ("rehearsal", "elsewhere"):
             with contextlib.suppress(ToolkitError):
-                remove_abandoned(purpose, self.name)
+                remove_abandoned(client, purpose, self.name)
         self.stack_file.unlink(missing_ok=True)
         self.stack_file.with_suffix(".yaml.bak").unlink(missing_ok=True)
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.program.record import FOLDER, resources
 from topologies.providers import ConvergenceProvider, CredentialsProvider
-from topologies.stack.other_project import COMPONENT_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE
 
 RECORDED = sorted(FOLDER.glob("*/*.json"))
 IN_PLACE = {

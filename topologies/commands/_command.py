@@ -18,61 +18,43 @@ import typer
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
-from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.spec.stack_name import STACK_NAME
-from topologies.stack import other_project
-from topologies.stack.pulumi import other_stacks
+from topologies.errors import ExitCode, ToolkitError
+from topologies.stack.find_project import ProjectOptions, find_project
+from topologies.stack.program_project import ProgramProject
+from topologies.stack.program_state import SAVE
+from topologies.stack.spec_project import SpecProject
+from topologies.stack.stack import Stack
 
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""
 HELP_OPTIONS = {"help_option_names": ["-h", "--help"]}
 
 
-def stack_name(value: str | None) -> str:
-    """The stack that --stack names, checked; of another project its full name. Raises UsageError."""
-    if other_project.is_meant():
-        return other_project.choose(value, other_stacks())
-    if value is None:
-        raise typer.TyperException("Missing option '--stack'.")
-    if not STACK_NAME.fullmatch(value):
-        raise UsageError(f"--stack is {value!r}, which is no stack name; use up to 40 lower-case letters, digits and hyphens")
-    return value
+def project_options(context: typer.Context) -> ProjectOptions:
+    return ProjectOptions(**{name: context.meta.get(name) for name in PROJECT_OPTIONS})
 
 
-def given_stack_name(value: str | None) -> str | None:
-    """The same for an option that may stand elsewhere."""
-    return None if value is None else stack_name(value)
+def project_of(context: typer.Context, stack: str | None) -> SpecProject | ProgramProject:
+    """The project of this command, in which `stack` is looked for."""
+    return find_project(stack, project_options(context))
 
 
-def new_stack_name(value: str | None) -> str:
-    """The same for a stack that may not exist yet; empty for another project, whose program makes all of its stacks together."""
-    if not other_project.is_meant():
-        return stack_name(value)
-    if value is not None:
-        raise UsageError(
-            f"this works on everything that the Pulumi program declares, so leave --stack {value} out; to add or remove one "
-            "stack, change the program and run `pulumi up`"
-        )
-    return ""
-
-
-StackOption = Annotated[
-    str, typer.Option("--stack", metavar="NAME", help="The stack, for example cluster.", callback=stack_name, show_default=False)
-]
-NewStackOption = Annotated[
-    str,
-    typer.Option("--stack", metavar="NAME", help="The stack, for example cluster.", callback=new_stack_name, show_default=False),
-]
-EarlyStackOption = Annotated[
-    str | None, typer.Option("--stack", metavar="NAME", help="The stack; before or after the command.", callback=given_stack_name)
-]
-"""For scripts with several commands, which take it in both places; `stack_of` chooses."""
-JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON for programs instead of text for people.")]
-
-
-def stack_of(context: typer.Context, stack: str | None) -> str:
+def stack_of(context: typer.Context, name: str | None) -> Stack:
     """The stack that was named before or after the command; raises UsageError when none was, and there are several."""
-    return stack_name(stack or context.obj)
+    name = context.obj if name is None else name
+    return project_of(context, name).stack(name)
+
+
+def stack_option(*names: str, help_text: str) -> Any:
+    """An option whose value is a `Stack`."""
+    return typer.Option(*names, metavar="NAME", help=help_text, parser=str, callback=stack_of, show_default=False)
+
+
+STACK_HELP = "The stack; with only one, it may be left out."
+StackOption = Annotated[Stack, stack_option("--stack", help_text=STACK_HELP)]
+NameOption = Annotated[str | None, typer.Option("--stack", metavar="NAME", help=STACK_HELP, callback=lambda value: value)]
+"""For a stack that may not exist yet, and for groups of commands, which take it before or after the command: see `stack_of`."""
+JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON for programs instead of text for people.")]
 
 
 def _project_options(
@@ -82,36 +64,34 @@ def _project_options(
     pulumi_stack: Annotated[
         str | None, typer.Option(metavar="NAME", help="With --project: its Pulumi stack; default: the selected one.")
     ] = None,
-    outputs: Annotated[
-        str | None, typer.Option(metavar="FILE", help=f"The same with saved outputs: `{other_project.SAVE}`.")
-    ] = None,
+    outputs: Annotated[str | None, typer.Option(metavar="FILE", help=f"The same with saved outputs: `{SAVE}`.")] = None,
 ) -> None:
     """Options of every command that has --stack."""
 
 
-VARIABLES = {"project": other_project.PROJECT, "pulumi_stack": other_project.PULUMI_STACK, "outputs": other_project.OUTPUTS}
+PROJECT_OPTIONS = ("project", "pulumi_stack", "outputs")
 
 
 def _add_project_options(command: Any) -> None:
-    """Add the options above to a command and its subcommands. They are read first, and kept in the environment."""
+    """Add the options above to a command and its subcommands. They are read first, and kept in the context."""
     for inner in getattr(command, "commands", {}).values():
         _add_project_options(inner)
     stack = next((option for option in command.params if option.name == "stack" and option.callback), None)
     if stack is None:
         return
-    stack.required = False  # `stack_name` asks for it where it is needed
+    stack.required = False  # `stack_of` asks for it where it is needed
     template = typer.Typer(add_completion=False)
     template.command()(_project_options)
     for option in typer.main.get_command(template).params:
-        if option.name in VARIABLES and option.name not in {known.name for known in command.params}:
+        if option.name in PROJECT_OPTIONS and option.name not in {known.name for known in command.params}:
             option.is_eager, option.expose_value = True, False
             option.callback = _remember
             command.params.append(option)
 
 
-def _remember(_context: Any, option: Any, value: str | None) -> None:
+def _remember(context: Any, option: Any, value: str | None) -> None:
     if value is not None:
-        os.environ[VARIABLES[option.name]] = str(Path(value).resolve()) if option.name != "pulumi_stack" else value
+        context.meta[option.name] = value
 
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:

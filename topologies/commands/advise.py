@@ -18,7 +18,6 @@ from topologies.advice.report import milliseconds, save
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode
-from topologies.stack.pulumi import load_access
 
 SHOWN = 8
 """Rows of a table on the terminal; the report has them all."""
@@ -36,7 +35,7 @@ def main(
 
     Takes at most 1 % of the time of a node and changes nothing. Exit code 20 when a node could not be looked at.
     """
-    access = load_access(stack)
+    access = stack.access()
     if not as_json:
         make_console(stderr=True).print(f"looking at {stack} for {seconds:g} s", markup=False)
     found = diagnose(collect(access, seconds), access.inventory.spec)

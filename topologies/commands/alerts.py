@@ -13,7 +13,7 @@ import typer
 from rich.text import Text
 
 from topologies import PROGRAM
-from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.errors import ExitCode, InvalidInput, UsageError
 from topologies.health.certificates import day
 from topologies.monitoring.alerts import ALERTS
@@ -22,7 +22,6 @@ from topologies.monitoring.problems import describe_silence, undelivered
 from topologies.plural import plural
 from topologies.spec.durations import parse_duration, words_of
 from topologies.spec.field_paths import listed, near
-from topologies.stack.pulumi import load_access
 
 LONGEST_SILENCE_DAYS = 366
 
@@ -31,7 +30,7 @@ app = new_app(help=__doc__)
 
 def _monitored(context: typer.Context, stack: str | None) -> tuple[str, Notifications]:
     """The name of the stack, and its alerts."""
-    inventory = load_access(stack_of(context, stack)).inventory
+    inventory = stack_of(context, stack).access().inventory
     if inventory.declared.monitoring is None:
         raise InvalidInput(
             f"stack {inventory.stack} is not monitored; write `monitoring: {{}}` into its spec, then run "
@@ -41,13 +40,13 @@ def _monitored(context: typer.Context, stack: str | None) -> tuple[str, Notifica
 
 
 @app.callback()
-def main(context: typer.Context, stack: EarlyStackOption = None) -> None:
+def main(context: typer.Context, stack: NameOption = None) -> None:
     """The alerts of a monitored stack."""
     context.obj = stack
 
 
 @app.command("list")
-def list_alerts(context: typer.Context, stack: EarlyStackOption = None, as_json: JsonOption = False) -> ExitCode:
+def list_alerts(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
     """Show the alerts that fire, silences, and receivers that fail. Ends with 10 when an alert fires or a receiver fails."""
     name, notifications = _monitored(context, stack)
     state = notifications.state()
@@ -87,7 +86,7 @@ def _line(alert: dict[str, Any]) -> Text:
 
 
 @app.command()
-def test(context: typer.Context, stack: EarlyStackOption = None, as_json: JsonOption = False) -> ExitCode:
+def test(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
     """Send a test alert through each receiver, and say whether it arrived. Ends with 10 when one did not, 20 when unknown."""
     name, notifications = _monitored(context, stack)
     outcomes = notifications.test()
@@ -119,7 +118,7 @@ def _verdict(receiver: str, error: str | None) -> Text:
 def silence(
     context: typer.Context,
     duration: Annotated[str, typer.Argument(help="How long, for example 30m or 2h; `off` ends it.", show_default=False)],
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     alert: Annotated[str | None, typer.Option(metavar="NAME", help="Only this alert; default: all.")] = None,
 ) -> None:
     """Send no notifications for some time. Alerts stay on the live page, and the heartbeat goes on."""

@@ -16,7 +16,6 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling
 from topologies.errors import UsageError
-from topologies.stack.pulumi import load_access
 
 app = new_app(help=__doc__)
 
@@ -74,7 +73,7 @@ def restore(
     It is closed to applications until its digest was found the same.
     """
     second = second_of(at)
-    target = load_access(to or stack)
+    target = (stack.project.stack(to) if to else stack).access()
     with (
         telling() as (say, watch),
         extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),
@@ -85,5 +84,5 @@ def restore(
         sources = {str(node.shard): node.node for node in plan.nodes}
         print_json({"at": second, "skew_seconds": plan.skew_seconds, "sources": sources, **as_data(done)})
     else:
-        show(done, to or stack)
+        show(done, target.inventory.stack)
         make_console().print(f"the shards' cuts are at most {plan.skew_seconds:.2f} s apart")

@@ -38,16 +38,14 @@ from topologies.backup.restore.digest_check import not_compared, verify_digest
 from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
 from topologies.byte_sizes import format_bytes
-from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.data.digest import Comparison, compare, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
-from topologies.paths import PROJECT_FOLDER
 from topologies.plural import plural
 from topologies.progress import Report
 from topologies.servers.replies import format_slots
-from topologies.stack import other_project, stack_config
-from topologies.stack.pulumi import load_access
-from topologies.stack.recorded_owner import owner_of
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
 
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]
@@ -56,28 +54,26 @@ DigestOption = Annotated[
 ]
 
 
-def backups_of(stack: str) -> StackBackups:
+def backups_of(stack: Stack) -> StackBackups:
     """Where the backups of a stack lie, and how to reach its nodes; of one that is not up, what its spec says."""
     try:
-        access = load_access(stack)
+        access = stack.access()
     except Unreachable:
-        if other_project.is_meant() or not (PROJECT_FOLDER / stack_config.GENERATED / stack_config.file_name(stack)).exists():
+        if not (isinstance(stack, SpecStack) and stack.config.file.exists()):
             raise
-        values = stack_config.settings(stack)
-        owner = owner_of(stack, values)
-        return StackBackups(stack, stack_config.read_spec(stack, values).backup, configured_owner=owner)
-    return StackBackups(stack, access.inventory.declared.backup, access)
+        return StackBackups(stack.name, stack.spec().backup, configured_owner=stack.owner)
+    return StackBackups(stack.name, access.inventory.declared.backup, access)
 
 
 @app.callback()
-def main(context: typer.Context, stack: EarlyStackOption = None) -> None:
+def main(context: typer.Context, stack: NameOption = None) -> None:
     """Backups of a stack in an encrypted restic repository."""
     context.obj = stack
 
 
 @app.command("create")
 def create_command(
-    context: typer.Context, stack: EarlyStackOption = None, digest: DigestOption = True, as_json: JsonOption = False
+    context: typer.Context, stack: NameOption = None, digest: DigestOption = True, as_json: JsonOption = False
 ) -> None:
     """Store a snapshot of every shard, then compute the digest of the backup."""
     backups = backups_of(stack_of(context, stack))
@@ -98,7 +94,7 @@ def create_command(
 
 
 @app.command("list")
-def list_command(context: typer.Context, stack: EarlyStackOption = None, as_json: JsonOption = False) -> None:
+def list_command(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> None:
     """Show all backups, the newest last."""
     rows = run_job(backups_of(stack_of(context, stack)), protocol.ListBackups())
     if as_json:
@@ -131,7 +127,7 @@ def cells(row: BackupSummary) -> Iterator[str]:
 
 @app.command("show")
 def show_command(
-    context: typer.Context, backup: BackupArgument = "latest", stack: EarlyStackOption = None, as_json: JsonOption = False
+    context: typer.Context, backup: BackupArgument = "latest", stack: NameOption = None, as_json: JsonOption = False
 ) -> None:
     """Show one backup with its shards."""
     made = run_job(backups_of(stack_of(context, stack)), protocol.Show(backup))
@@ -162,7 +158,7 @@ def show_command(
 def secret_command(
     context: typer.Context,
     name: Annotated[str, typer.Argument(help="password, AWS_SECRET_ACCESS_KEY, RESTIC_REST_PASSWORD, …")],
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
 ) -> None:
     """Store a secret that the repository needs; its value is read from standard input."""
     backups = backups_of(stack_of(context, stack))
@@ -174,7 +170,7 @@ def secret_command(
 
 @app.command("verify")
 def verify_command(
-    context: typer.Context, backup: BackupArgument = "latest", stack: EarlyStackOption = None, digest: DigestOption = True,
+    context: typer.Context, backup: BackupArgument = "latest", stack: NameOption = None, digest: DigestOption = True,
     as_json: JsonOption = False,
 ) -> None:  # fmt: skip
     """Read a backup completely, and compare its checksums and digest."""
@@ -211,7 +207,7 @@ def proven(backups: StackBackups, made: Manifest, report: Report) -> dict[str, A
 @app.command("check")
 def check_command(
     context: typer.Context,
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     read_data: Annotated[bool, typer.Option("--read-data", help="Read every object of the repository.")] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -228,7 +224,7 @@ def check_command(
 @app.command("prune")
 def prune_command(
     context: typer.Context,
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would go.")] = False,
     as_json: JsonOption = False,
 ) -> None:
@@ -246,7 +242,7 @@ def prune_command(
 def rehearse_command(
     context: typer.Context,
     backup: BackupArgument = "latest",
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     if_due: Annotated[bool, typer.Option("--if-due", help="Only when backup.rehearsal says that it is time.")] = False,
     key: Annotated[
         Path | None,
@@ -267,9 +263,8 @@ def rehearse_command(
         with opened_with_key(text, passphrase(twice=False)) as opened:
             show_rehearsal(rehearse(opened, None, backup, make_console(stderr=True).print), as_json)
         return
-    name = stack_of(context, stack)
-    access = load_access(name)
-    backups = backups_of(name)
+    found = stack_of(context, stack)
+    access, backups = found.access(), backups_of(found)
     console = make_console(stderr=True)
     if if_due and (next_time := not_due(backups, datetime.now(UTC))):
         if as_json:
@@ -301,7 +296,7 @@ def not_due(backups: StackBackups, now: datetime) -> datetime | None:
 
 
 @app.command("export-key")
-def export_key_command(context: typer.Context, stack: EarlyStackOption = None) -> None:
+def export_key_command(context: typer.Context, stack: NameOption = None) -> None:
     """Write the repository's password and secrets to standard output, readable with a passphrase."""
     backups = backups_of(stack_of(context, stack))
     sys.stdout.write(run_job(backups, protocol.ExportKey(passphrase(twice=True))))
@@ -312,7 +307,7 @@ def export_key_command(context: typer.Context, stack: EarlyStackOption = None) -
 def import_key_command(
     context: typer.Context,
     file: Annotated[Path, typer.Argument(help="What export-key wrote.", exists=True, dir_okay=False)],
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     replace: Annotated[bool, typer.Option("--replace", help="Replace the password of this stack, which is kept.")] = False,
 ) -> None:
     """Import an exported key, so that this stack reads the repository of another machine."""

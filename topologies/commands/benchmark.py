@@ -13,7 +13,6 @@ from topologies.benchmark.measure import run as run_benchmark
 from topologies.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, InvalidInput
-from topologies.stack.pulumi import load_access
 
 SATURATED = 0.9
 """Part of a processor from which a client process is the bottleneck."""
@@ -48,7 +47,7 @@ def main(
             f"{one.requests_per_second:>10,.0f} requests/s, p50 {one.p50_ms:.2f} ms, p99 {one.p99_ms:.2f} ms", markup=False
         )
 
-    result = run_benchmark(load_access(stack), load, rounds, report)
+    result = run_benchmark(stack.access(), load, rounds, report)
     compared = compare(earlier, result) if earlier else ()
     if as_json:
         print_json(result.as_data() | ({"comparison": [vars(one) for one in compared]} if earlier else {}))

@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import make_console
+from topologies.commands._spec_file import base_of
 from topologies.errors import ExitCode, InvalidInput
 from topologies.spec.load import parse_spec, read_text
 
@@ -20,7 +21,7 @@ def main(
     console, worst = make_console(stderr=True), ExitCode.OK
     for file in files:
         try:
-            findings = parse_spec(read_text(file), source=str(file)).findings
+            findings = parse_spec(read_text(file), source=str(file), base=base_of(file)).findings
         except InvalidInput as error:
             console.print(str(error), markup=False)
             worst = ExitCode.INVALID

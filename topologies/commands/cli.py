@@ -15,7 +15,6 @@ from topologies.plan.config_files import trusted_certificates
 from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet, endpoint, inside_endpoint
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.stack.pulumi import load_access
 
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
 """The clients read the password from these variables, so it is not in their arguments."""
@@ -90,7 +89,7 @@ def main(
     ] = False,
 ) -> None:
     """Open redis-cli or valkey-cli, logged in; with arguments, run one command."""
-    access = load_access(stack)
+    access = stack.access()
     entry = access.inventory.node(node or default_node(access))
     environment = {**os.environ, **dict.fromkeys(PASSWORD_VARIABLES, access.credentials.password(user))}
     command = list(arguments or [])

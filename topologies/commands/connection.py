@@ -13,7 +13,7 @@ from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.connection_variables import url_of, variables, with_login
-from topologies.stack.pulumi import load_access, load_connection
+from topologies.stack.stack import Stack
 
 CLIENT_HINTS = {
     "standalone": "any client works",
@@ -45,12 +45,12 @@ def main(
         make_console().print(summary(connection, side), soft_wrap=True)
 
 
-def current_connection(stack: str, user: str) -> dict[str, Any]:
+def current_connection(stack: Stack, user: str) -> dict[str, Any]:
     """The stack output `connection` for a user. Replication clients cannot look up the primary, so the nodes are asked for it."""
-    connection = load_connection(stack)
+    connection = stack.connection()
     if user == connection["username"] and connection["topology"] != "replication":
         return connection
-    access = load_access(stack)
+    access = stack.access()
     password = access.credentials.password(user)
     if connection["topology"] == "replication":
         connection = with_primary(connection, access.inventory, primary_name(access))

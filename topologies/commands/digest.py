@@ -21,7 +21,6 @@ from topologies.data.digest import Comparison, Digest, compare_until_certain, of
 from topologies.data.server_digest import Watch
 from topologies.data.stack_digest import StackDigest, digest_stack
 from topologies.errors import ExitCode, UsageError
-from topologies.stack.pulumi import load_access
 
 
 def main(
@@ -34,7 +33,7 @@ def main(
 ) -> int:
     """Read the digest of all data; exit code 10 when it differs from --against, 20 when it differs but data changed meanwhile."""
     other = earlier(against) if against else None
-    access = load_access(stack)
+    access = stack.access()
     readings: list[StackDigest] = []
 
     def read() -> Digest:

@@ -1,26 +1,29 @@
-"""Takes a stack down. Data volumes are kept unless asked otherwise.
-
-usage: redis-topologies down --stack STACK [--data keep|delete] [options of pulumi destroy]
-"""
+"""Takes a stack down. Data volumes are kept unless asked otherwise."""
 
 from typing import Annotated
 
 import typer
 
-from topologies.commands._command import NewStackOption, new_app
-from topologies.provision.take_down import Data, take_down, take_down_other_program
-from topologies.stack import other_project
+from topologies.commands._command import NameOption, new_app, project_of, project_options
+from topologies.commands._spec_file import deployed_from, spec_argument
+from topologies.provision.take_down import Data, take_down, take_down_program
+from topologies.stack.find_project import project_for_files
+from topologies.stack.program_project import ProgramProject
 
 app = new_app()
 
 
-@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True})
+@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True}, options_metavar="[FILE] [OPTIONS]")
 def main(
     context: typer.Context,
-    stack: NewStackOption,
+    stack: NameOption = None,
     data: Annotated[Data, typer.Option(help="What becomes of the data volumes.")] = "keep",
 ) -> int:
-    """Take a stack down; other options go to `pulumi destroy`."""
-    if other_project.is_meant():
-        return take_down_other_program(data, context.args)
-    return take_down(stack, data, context.args)
+    """Take a stack down; FILE names it by its spec. Other options go to `pulumi destroy`."""
+    file, options = spec_argument(context.args)
+    if file:
+        return take_down(deployed_from(project_for_files(project_options(context)), file, stack), data, options)
+    project = project_of(context, stack)
+    if isinstance(project, ProgramProject):
+        return take_down_program(project, data, options, stack)
+    return take_down(project.stack(stack), data, options)

@@ -14,7 +14,6 @@ from topologies.health.examination import url_problems
 from topologies.health.observation import look
 from topologies.health.verdict import verdict
 from topologies.servers.node_connections import Fleet
-from topologies.stack.pulumi import load_access
 
 JSON_KEYS = ("node", "what", "declared", "live", "remedy")
 
@@ -30,7 +29,7 @@ def table(found: list[Drift]) -> Table:
 
 def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     """Show every parameter, user, address, image and limit that is not as declared, and whether shape and slots are whole."""
-    access = load_access(stack)
+    access = stack.access()
     inventory = access.inventory
     with Fleet(access) as fleet:
         seen = look(fleet, inventory)
@@ -45,7 +44,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
         found.append(Drift("", "backup agent", "running", problem))
     found = [replace(drift, remedy=drift.remedy.format(stack=stack)) for drift in found]
     if as_json:
-        print_json({"stack": stack, "drift": [{key: getattr(drift, key) for key in JSON_KEYS} for drift in found]})
+        print_json({"stack": stack.name, "drift": [{key: getattr(drift, key) for key in JSON_KEYS} for drift in found]})
     elif found:
         make_console().print(table(found))
         make_console().print(f"{len(found)} differences")

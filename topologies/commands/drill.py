@@ -14,7 +14,6 @@ from rich.table import Table
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.drills import run_drills as drills
 from topologies.drills.definition import catalogue, find
-from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
 from topologies.drills.faults.host_loss import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
@@ -30,7 +29,6 @@ from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.plural import plural
-from topologies.stack.pulumi import load_access
 
 app = new_app(help=__doc__)
 
@@ -125,7 +123,7 @@ def run_drill(
     if bool(power_off) != bool(power_on) or (power_off and drill.fault.do != "lose-host"):
         raise UsageError("--power-off and --power-on belong together, and to the drills lose-host and lose-zone")
     origin_url = read_origin(origin) if origin else ""
-    access = load_access(stack)
+    access = stack.access()
     workloads, notes = choose_workloads(workload, access.inventory) if workload is not None else ((), ())
     request = DrillRequest(
         drill=drill,
@@ -175,7 +173,7 @@ def run_all(
 
     The exit code is the worst one: missed (10), interrupted (130), broken (30), refused (its own code), unknown (20), ok (0).
     """
-    access = load_access(stack)
+    access = stack.access()
     workloads, notes = choose_workloads(workload, access.inventory) if workload is not None else ((), ())
     folder, seed = report or REPORTS / f"{stack}-all", new_seed()
     requests = [
@@ -190,7 +188,7 @@ def run_all(
 
     def finished(result: DrillResult) -> None:
         name, journal, directory = result.request.drill.name, result.journal, result.request.directory
-        summaries.append(summary_of(journal, directory) if journal else summary_without_journal(result, stack))
+        summaries.append(summary_of(journal, directory) if journal else summary_without_journal(result, stack.name))
         seconds = time.monotonic() - began
         console.print(f"{len(summaries)} of {len(requests)} drills after {seconds:.0f} s: {name}: {summaries[-1]['result']}")
         if journal and not as_json:
@@ -215,10 +213,10 @@ def show(directory: Annotated[Path, typer.Argument(metavar="DIR", help="Where th
 @app.command()
 def heal(stack: StackOption) -> ExitCode:
     """Undo whatever a drill left behind: after Ctrl-C, after kill -9, from another machine."""
-    console, access = make_console(), load_access(stack)
+    console, access = make_console(), stack.access()
     for line in (done := heal_stack(access)):
         console.print(line)
-    with drill_lock(StackContainers(access.inventory), "heal"):  # the keys of a drill that begins now would go, too
+    with drill_lock(access, "heal"):  # the keys of a drill that begins now would go, too
         problem = wait_until_healed(access, HEAL_SECONDS)  # only primaries can remove keys
         removed = remove_leftover_keys(access)
     for name, answer in removed.items():

@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.converge.return_to_shards import return_to_shards
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.errors import ExitCode, InvalidInput
@@ -26,35 +26,34 @@ from topologies.provision import host_changes
 from topologies.provision.bring_up import provide_client_image
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
-from topologies.stack import stack_config
-from topologies.stack.lock import UPDATE, alone
-from topologies.stack.pulumi import load_access
+from topologies.stack.lock import UPDATE
+from topologies.stack.stack import Stack
 
 app = new_app(help=__doc__)
 
 HostArgument = Annotated[str, typer.Argument(metavar="HOST", help="Its name in the spec.", show_default=False)]
 
 
-def _spec(stack: str) -> Spec:
+def _spec(stack: Stack) -> Spec:
     """The valid spec of a stack with hosts. Raises InvalidInput."""
-    spec = stack_config.read_spec(stack, stack_config.settings(stack))
-    check_spec(spec, stack).raise_if_invalid(f"the spec of stack {stack}")
+    spec = stack.spec()
+    check_spec(spec, stack.name).raise_if_invalid(f"the spec of stack {stack}")
     if not spec.hosts:
         raise InvalidInput(f"stack {stack} has no hosts in its spec, so all its nodes are on one Docker engine")
     return spec
 
 
 @app.callback()
-def main(context: typer.Context, stack: EarlyStackOption = None) -> None:
+def main(context: typer.Context, stack: NameOption = None) -> None:
     """The Docker hosts over which a stack is spread."""
     context.obj = stack
 
 
 @app.command()
-def check(context: typer.Context, stack: EarlyStackOption = None, as_json: JsonOption = False) -> ExitCode:
+def check(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
     """Show what each host lacks, and what helps. Ends with 10 when something is missing."""
-    stack = stack_of(context, stack)
-    spec = _spec(stack)
+    found = stack_of(context, stack)
+    stack, spec = found.name, _spec(found)
     facts = read_hosts(spec.hosts, image_of(spec))
     provide_client_image({one.name: spec.hosts[one.name] for one in facts if one.problem is None})
     facts = with_network(facts, spec.hosts, stack)
@@ -74,7 +73,7 @@ def check(context: typer.Context, stack: EarlyStackOption = None, as_json: JsonO
 
 
 @app.command()
-def join(context: typer.Context, stack: EarlyStackOption = None) -> None:
+def join(context: typer.Context, stack: NameOption = None) -> None:
     """Make the hosts managers of one swarm, whose overlay network connects the nodes. Existing members stay as they are."""
     console = make_console()
     join_hosts(_spec(stack_of(context, stack)).hosts, console.print)
@@ -82,27 +81,27 @@ def join(context: typer.Context, stack: EarlyStackOption = None) -> None:
 
 
 @app.command()
-def spread(context: typer.Context, stack: EarlyStackOption = None) -> None:
+def spread(context: typer.Context, stack: NameOption = None) -> None:
     """Spread a cluster over the hosts again after failures: no two copies of a shard on one, and primaries evenly.
 
     Primaries gather on hosts that have never failed; planned switchovers move them.
     """
-    stack, console = stack_of(context, stack), make_console()
-    with alone(stack, UPDATE):
-        access = load_access(stack)
+    found, console = stack_of(context, stack), make_console()
+    with found.locks.hold(UPDATE):
+        access = found.access()
         return_to_shards(access, console.print)
         count = spread_primaries(access, console.print)
     console.print(f"the primaries are spread evenly, after {plural(count, 'switchover')}", style="green")
 
 
 @app.command()
-def drain(context: typer.Context, host: HostArgument, stack: EarlyStackOption = None) -> int:
+def drain(context: typer.Context, host: HostArgument, stack: NameOption = None) -> int:
     """Empty a host for maintenance: its nodes move to others one after the other, each when all are in sync."""
     return host_changes.drain(stack_of(context, stack), host)
 
 
 @app.command()
-def resume(context: typer.Context, host: HostArgument, stack: EarlyStackOption = None) -> int:
+def resume(context: typer.Context, host: HostArgument, stack: NameOption = None) -> int:
     """Let a drained host have its share of the nodes again."""
     return host_changes.resume(stack_of(context, stack), host)
 
@@ -111,7 +110,7 @@ def resume(context: typer.Context, host: HostArgument, stack: EarlyStackOption =
 def forget(
     context: typer.Context,
     host: HostArgument,
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     accept_loss: Annotated[bool, typer.Option("--accept-loss", help="Also when no other host has a copy of its data.")] = False,
 ) -> int:
     """Give up a host that never returns: its nodes are made anew on others, from the copies that are left there.

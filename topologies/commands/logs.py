@@ -10,7 +10,6 @@ from topologies.commands._output import printable
 from topologies.errors import ExitCode
 from topologies.hosts.node_logs import NodeLogs
 from topologies.hosts.stack_engines import StackEngines
-from topologies.stack.pulumi import load_access
 
 POLL_SECONDS = 1.0
 ENGINE_TIMEOUT_SECONDS = 15
@@ -23,7 +22,7 @@ def main(
     tail: Annotated[int, typer.Option(min=1, metavar="N", help="Start with the last N lines of each node.")] = 100,
 ) -> ExitCode:
     """Show the logs of the nodes, also of stopped ones, merged in order of time. Exit code 69 when one cannot be read."""
-    inventory = load_access(stack).inventory
+    inventory = stack.access().inventory
     nodes = [inventory.node(node)] if node else inventory.nodes
     logs = NodeLogs(StackEngines(inventory, ENGINE_TIMEOUT_SECONDS), nodes, tail)
     width = max(len(entry.name) for entry in nodes)

@@ -27,8 +27,8 @@ GROUPS = {
         "init": Listed("Write the spec of a new stack.", ("shop --topology cluster",)),
         "plan": Listed("Check a spec and show what it would create.", ("shop.yaml", "shop.yaml --set shards=5")),
         "check": Listed("Check spec files, for a pre-commit hook.", ("redis/*.yaml",)),
-        "up": Listed("Bring a stack up.", ("--project ~/shop",)),
-        "down": Listed("Take a stack down; its data is kept.", ("--project ~/shop", "--project ~/shop --data delete")),
+        "up": Listed("Bring a stack up.", ("shop.yaml", "--stack shop --set shards=5", "--project ~/shop")),
+        "down": Listed("Take a stack down; its data is kept.", ("--stack shop", "shop.yaml --data delete")),
         "doctor": Listed("Show what this machine lacks.", ("--json",)),
         "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
     },
@@ -54,6 +54,7 @@ GROUPS = {
             "Replace passwords and certificates while applications go on.", ("passwords --stack cluster --grace 1h",)
         ),
         "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
+        "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
         "recover": Listed("Repair what an interrupted Pulumi left.", ("--stack cluster",)),
     },
     "Back up and move data": {

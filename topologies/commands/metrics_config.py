@@ -8,7 +8,6 @@ import typer
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import InvalidInput
 from topologies.monitoring.prometheus import DASHBOARDS, EXPORTER, PASSWORDS, own_prometheus
-from topologies.stack.pulumi import load_access
 
 
 def main(
@@ -19,7 +18,7 @@ def main(
 ) -> None:
     """Write scrape configuration, alert rules, dashboards and the exporter's passwords; replaces files of these names."""
     folder = output or Path("reports") / f"{stack}-metrics"
-    files = own_prometheus(load_access(stack), exporter)
+    files = own_prometheus(stack.access(), exporter)
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for name, text in files.items():
@@ -31,7 +30,7 @@ def main(
     except OSError as error:
         raise InvalidInput(f"{folder} cannot be written: {error.strerror}; name another folder with --output") from None
     if as_json:
-        print_json({"stack": stack, "folder": str(folder), "files": list(files)})
+        print_json({"stack": stack.name, "folder": str(folder), "files": list(files)})
         return
     print_ = make_console().print
     print_(f"wrote {len(files)} files to {folder}", markup=False)

@@ -29,7 +29,15 @@ import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.byte_sizes import format_bytes
-from topologies.commands._command import JsonOption, given_stack_name, make_console, new_app, print_json, stack_name
+from topologies.commands._command import (
+    JsonOption,
+    make_console,
+    new_app,
+    print_json,
+    project_of,
+    stack_of,
+    stack_option,
+)
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, UsageError
 from topologies.migration.abandon import abandon
 from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
@@ -41,11 +49,10 @@ from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Report, Say, Status, now_ms
 from topologies.migration.source_server import Login, LoginRefused
 from topologies.migration.target import stack_as_source
-from topologies.paths import PROJECT_FOLDER
 from topologies.servers.connect import ForeignTls, foreign_encryption
 from topologies.spec.fields.stack import Spec, TopologyName
-from topologies.stack import stack_config
-from topologies.stack.pulumi import load_access
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
 
 PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
 SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable
@@ -63,9 +70,7 @@ FromOption = Annotated[
         help="A server of the source: redis://USER@HOST:PORT, or rediss:// for TLS; or a stack: stack:NAME.",
     ),
 ]
-ToOption = Annotated[
-    str, typer.Option("--to", "--stack", metavar="STACK", help="The stack that gets the data.", callback=stack_name)
-]
+ToOption = Annotated[Stack, stack_option("--to", "--stack", help_text="The stack that gets the data.")]
 PasswordOption = Annotated[
     Path | None,
     typer.Option("--password-file", metavar="FILE", help=f"The password of the source; default: {PASSWORD}, or a prompt."),
@@ -100,10 +105,11 @@ class LoginFiles:
 
 @app.command()
 def plan(
+    context: typer.Context,
     source: FromOption,
     stack: Annotated[
         str | None,
-        typer.Option("--to", "--stack", metavar="STACK", help="The stack that will get the data.", callback=given_stack_name),
+        typer.Option("--to", "--stack", metavar="STACK", help="The stack that will get the data.", callback=lambda value: value),
     ] = None,
     topology: Annotated[str | None, typer.Option(help="Another topology than that of the source, for example cluster.")] = None,
     password_file: PasswordOption = None,
@@ -111,27 +117,29 @@ def plan(
     certificate: CertificateOption = None,
     key: KeyOption = None,
 ) -> None:
-    """Look at the source. Writes configs/STACK.yaml, or compares it with the source when it exists; without --to, prints it.
+    """Look at the source. Writes a spec for the stack, or compares the source with the one that it has.
 
+    A new spec is STACK.yaml, in a checkout in configs/; without --to, it is printed.
     Ends with 10 when `run` would refuse the source.
     """
     if topology not in (None, *get_args(TopologyName)):
         raise UsageError(f"--topology is {topology}; use {', '.join(get_args(TopologyName))}")
     files = LoginFiles(password_file, authority, certificate, key)
-    found = find(source, files)
+    found = find(context, source, files)
     facts = read_facts(found)
     console = make_console(stderr=True)
     console.print(describe_source(found, facts))
-    if stack in stack_config.possible_stacks():
-        spec = stack_config.read_spec(stack, stack_config.settings(stack))
-        notes = (*unfit(facts, spec), *stack_problems(found, stack))
+    target = project_of(context, stack).stack(stack) if stack else None
+    if target and (not isinstance(target, SpecStack) or target.is_declared):
+        spec = target.spec()
+        notes = (*unfit(facts, spec), *stack_problems(found, target))
         console.print(f"stack {stack} has a spec already, which was compared with the source:")
     else:
         fitting = fitting_spec(facts, topology)
         spec, notes = Spec.model_validate(fitting.data), fitting.notes
-        if stack:
-            path = stack_config.SPECS / f"{stack}.yaml"
-            (PROJECT_FOLDER / path).write_text(fitting.text, encoding="utf-8")
+        if isinstance(target, SpecStack):
+            path = Path(os.path.relpath(target.spec_file()))
+            path.write_text(fitting.text, encoding="utf-8")
             console.print(f"wrote {path}:")
         sys.stdout.write(fitting.text)
     for note in (*notes, *foresee_detours(found, facts)):
@@ -145,10 +153,10 @@ def plan(
         )
 
 
-def stack_problems(source: Source, stack: str) -> list[str]:
+def stack_problems(source: Source, stack: Stack) -> list[str]:
     """Why `run` would refuse a stack that is deployed already."""
     try:
-        access = load_access(stack)
+        access = stack.access()
     except ToolkitError:  # `redis-topologies up` comes next, and reports what keeps it from deploying
         return []
     return [f"`run` would refuse the stack as it is now: {problem}" for problem in foresee_stack_problems(source, access)]
@@ -165,6 +173,7 @@ def describe_source(source: Source, facts: SourceFacts) -> str:
 
 @app.command()
 def run(
+    context: typer.Context,
     source: FromOption,
     stack: ToOption,
     password_file: PasswordOption = None,
@@ -176,7 +185,7 @@ def run(
     key: KeyOption = None,
 ) -> None:
     """Copy everything while the source is in use, pass on what changes, and compare both. Ends when the stack is in sync."""
-    access, found = load_access(stack), find(source, LoginFiles(password_file, authority, certificate, key))
+    access, found = stack.access(), find(context, source, LoginFiles(password_file, authority, certificate, key))
     began = time.monotonic()
     with progress_output() as (say, report):
         status, compared = copy_source(found, access, replace_data, again, say, report)
@@ -202,7 +211,7 @@ def cut_over_command(
     as_json: JsonOption = False,
 ) -> None:
     """Stop writes on the source, bring the last changes, compare them, and open the stack."""
-    access = load_access(stack)
+    access = stack.access()
     with progress_output() as (say, report):
         done = cut_over(access, are_stopped, say, report)
     show(done, f"stack {stack} is open" + ("" if are_stopped else ", and the source refuses writes"), as_json)
@@ -217,7 +226,7 @@ def back_command(
     as_json: JsonOption = False,
 ) -> None:
     """Return to the source with everything that was written since the cut-over. Closes the stack."""
-    access = load_access(stack)
+    access = stack.access()
     with progress_output() as (say, report):
         done = go_back(access, discard, say, report)
     show(done, f"the source accepts writes again, and stack {stack} is closed", as_json)
@@ -226,7 +235,7 @@ def back_command(
 @app.command("confirm")
 def confirm_command(stack: ToOption) -> None:
     """End a migration after its cut-over: forget the source and its password. There is no return then."""
-    confirm(load_access(stack))
+    confirm(stack.access())
     make_console().print("the migration is over; switch the source off when nothing reads from it any more")
 
 
@@ -236,7 +245,7 @@ def abandon_command(stack: ToOption) -> None:
 
     After the cut-over, this is for a stack that has lost the data: the source accepts writes again, and both keep what they have.
     """
-    is_empty = abandon(load_access(stack))
+    is_empty = abandon(stack.access())
     what = "is empty and open; the source was not changed" if is_empty else "was not changed; the source accepts writes again"
     make_console().print(f"stack {stack} {what}")
 
@@ -262,10 +271,10 @@ def not_compared(keys: int, fields: int) -> str:
     return f"{expiring}neither copied nor compared: cached scripts, users, parameters, stream consumers that never got an entry"
 
 
-def find(url: str, files: LoginFiles) -> Source:
+def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
     """The source at an address; asks for the password when one is needed and none was given. Stacks have their own login."""
     if url.startswith(STACK):
-        return stack_as_source(load_access(url.removeprefix(STACK)))
+        return stack_as_source(stack_of(context, url.removeprefix(STACK)).access())
     address = SourceAddress.parse(url)
     login, sentinel_password = _login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
     try:

@@ -1,7 +1,6 @@
 """Shows what a spec would create, without Docker: nodes, addresses, ports, volumes, memory, guarantees, warnings."""
 
 import os
-import re
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -10,7 +9,8 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import JsonOption, make_console, print_json
-from topologies.errors import ExitCode, InvalidInput, UsageError
+from topologies.commands._spec_file import base_of, name_of_file, overrides_of
+from topologies.errors import ExitCode, InvalidInput
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.certificates import certified_names
 from topologies.plan.memory import too_much_for
@@ -18,7 +18,6 @@ from topologies.plan.nodes import make_plan
 from topologies.plan.text_view import plan_data, plan_view
 from topologies.security.ca_folder import ca_folder, read_ca_folder
 from topologies.spec.load import decode, parse_spec, read_text
-from topologies.spec.stack_name import STACK_NAME
 
 STDIN = "-"
 PREVIEW = "preview"
@@ -33,23 +32,6 @@ def machine_memory_bytes() -> int | None:
         return None
 
 
-def stack_of(file: str) -> str:
-    """The stack of a spec by its file name: configs/cluster.yaml -> cluster."""
-    name = re.sub(r"[^a-z0-9-]+", "-", Path(file).stem.lower()).strip("-")
-    return name if STACK_NAME.fullmatch(name) else PREVIEW
-
-
-def overrides_of(settings: list[str]) -> dict[str, str]:
-    """`path=value` arguments by path; raises UsageError."""
-    found = {}
-    for setting in settings:
-        path, equals, value = setting.partition("=")
-        if not equals or not path:
-            raise UsageError(f"--set is {setting!r} but must be path=value; write for example --set persistence.aof.fsync=always")
-        found[path] = value
-    return found
-
-
 def main(
     file: Annotated[str, typer.Argument(help="The spec, for example configs/cluster.yaml; - reads standard input.")],
     json: JsonOption = False,
@@ -59,7 +41,7 @@ def main(
     ] = None,
     settings: Annotated[
         list[str] | None,
-        typer.Option("--set", metavar="PATH=VALUE", help="Override one field, as `pulumi config set` does. Repeatable."),
+        typer.Option("--set", metavar="PATH=VALUE", help="Override one field, as `up --set` does. Repeatable."),
     ] = None,
 ) -> ExitCode:
     """Check a spec and show what it would create, without touching Docker.
@@ -67,12 +49,13 @@ def main(
     A spec that is not valid ends with code 65 and every problem at once.
     """
     source = "standard input" if file == STDIN else file
-    name = stack or stack_of(file)
+    name = stack or name_of_file(file) or PREVIEW
+    base = base_of(Path(file))
     memory = machine_memory_bytes()
     overrides = overrides_of(settings or [])
     try:
         text = decode(sys.stdin.buffer.read(), source) if file == STDIN else read_text(Path(file))
-        loaded = parse_spec(text, overrides, source=source, stack=name)
+        loaded = parse_spec(text, overrides, source=source, stack=name, base=base)
     except InvalidInput as error:
         if json:
             print_json({"valid": False, "problems": [{"message": str(error)}], "warnings": []})
@@ -86,7 +69,7 @@ def main(
         raise InvalidInput(f"{source} is not a valid spec")
     findings = replace(loaded.findings, warnings=(*loaded.findings.warnings, *too_much_for(memory, loaded.spec)))
     plan = make_plan(loaded.spec, name, addressing_of(loaded.spec, preferred_index(name)))
-    if folder := ca_folder(loaded.spec):
+    if folder := ca_folder(loaded.spec, base):
         read_ca_folder(folder, certified_names(plan))
     if json:
         print_json(plan_data(plan, findings))

@@ -7,11 +7,11 @@ Data volumes are never touched. A lock that is held by a running process is resp
 
 from topologies.commands._command import StackOption
 from topologies.provision.recovery import recover
-from topologies.stack.lock import UPDATE, alone
+from topologies.stack.lock import UPDATE
 
 
 def main(stack: StackOption) -> None:
     """Repair what an interrupted Pulumi left behind. Data volumes are never touched."""
-    with alone(stack, UPDATE):
+    with stack.locks.hold(UPDATE):
         recover(stack)
     print(f"recover: stack {stack} can go on")

@@ -16,9 +16,7 @@ from topologies.errors import ExitCode, ToolkitError
 from topologies.health.problem_types import Problem
 from topologies.monitoring.operations import noted
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
-from topologies.stack.lock import REPAIR, alone
-from topologies.stack.other_project import project_folder
-from topologies.stack.pulumi import load_access
+from topologies.stack.lock import REPAIR
 
 REPORTS = Path("reports")
 """In the folder of the project."""
@@ -38,7 +36,7 @@ def main(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Find out what is wrong with a stack and repair it; data is given up only with --accept-loss."""
-    access = load_access(stack)
+    access = stack.access()
     console = make_console()
     if dry_run:
         assessment = assess(access, accept_loss)
@@ -47,8 +45,8 @@ def main(
         else:
             show(console, assessment)
         return ExitCode.MISSED if assessment.problems else ExitCode.OK
-    path = record or project_folder() / REPORTS / f"repair-{stack}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.jsonl"
-    with alone(stack, REPAIR), noted(access.inventory, "repair"), show_progress(make_console(stderr=True)) as (report, watch):
+    path = record or stack.project.folder / REPORTS / f"repair-{stack}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.jsonl"
+    with stack.locks.hold(REPAIR), noted(access.inventory, "repair"), show_progress(make_console(stderr=True)) as (report, watch):
         try:
             result = repair(access, path, accept_loss, report, watch, lambda first: None if as_json else show(console, first))
         except ToolkitError as error:

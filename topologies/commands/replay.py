@@ -26,7 +26,6 @@ from topologies.data.snapshot_digest import digest_snapshot
 from topologies.errors import InvalidInput, UsageError
 from topologies.plural import plural
 from topologies.stack.inventory import Inventory, database_count
-from topologies.stack.pulumi import load_access
 
 SECONDS_BETWEEN_LINES = 5.0
 
@@ -45,7 +44,7 @@ def main(
     """Load the files into scratch servers, copy every key to the shard where it belongs, and compare digests."""
     if len({path.resolve() for path in files}) < len(files):
         raise UsageError("a file is named twice")
-    access = load_access(stack)
+    access = stack.access()
     databases = database_count(access.inventory.parameters)
     snapshots = [snapshot_file(path, str(number), databases) for number, path in enumerate(files, start=1)]
     with telling() as (say, watch):
@@ -55,7 +54,7 @@ def main(
     if as_json:
         print_json(as_data(done))
     else:
-        show(done, stack)
+        show(done, stack.name)
 
 
 def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Say) -> None:

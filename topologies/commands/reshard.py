@@ -17,7 +17,7 @@ from rich.progress import Progress as ProgressBar
 from rich.table import Table
 
 from topologies.byte_sizes import format_bytes
-from topologies.commands._command import EarlyStackOption, JsonOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.errors import CheckFailed, UsageError
 from topologies.health.problem_types import shorten
 from topologies.monitoring.operations import noted
@@ -28,8 +28,8 @@ from topologies.reshard.proposal import Proposal, propose
 from topologies.reshard.slot_plan import Measure, total
 from topologies.reshard.throttle import Limits
 from topologies.stack.inventory import Access
-from topologies.stack.lock import RESHARD, alone
-from topologies.stack.pulumi import load_access
+from topologies.stack.lock import RESHARD
+from topologies.stack.stack import locks_of
 
 PRINT_SECONDS = 2.0
 """Time between two lines of progress where no terminal shows a bar."""
@@ -51,7 +51,7 @@ def limits(stall_ms: float, rate_mb: float | None) -> Limits:
 @app.callback()
 def main(
     context: typer.Context,
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     plan: Annotated[bool, typer.Option("--plan", help="Show the plan and change nothing.")] = False,
     weights: Annotated[
         str,
@@ -70,7 +70,7 @@ def main(
     if by not in ("slots", "keys", "bytes") or way not in ("auto", "keys"):
         raise UsageError(f"--by is slots, keys or bytes, --way is auto or keys; got {by} and {way}")
     measure: Measure = by  # type: ignore[assignment]  # checked above
-    access = load_access(stack_of(context, stack))
+    access = stack_of(context, stack).access()
     proposal = propose(access, parse_weights(weights), measure, method="keys" if way == "keys" else None)
     if as_json and plan:
         print_json(plan_json(proposal))
@@ -90,13 +90,13 @@ def main(
 @app.command("resume")
 def resume_command(
     context: typer.Context,
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     stall_ms: StallOption = Limits.stall_seconds * 1000,
     rate_mb: RateOption = None,
     as_json: JsonOption = False,
 ) -> None:
     """Continue a move that was interrupted, on this or on another machine."""
-    access = load_access(stack_of(context, stack))
+    access = stack_of(context, stack).access()
     with _moving(access) as (report, watch):
         result = resume(access, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json)
@@ -105,14 +105,14 @@ def resume_command(
 @app.command("abort")
 def abort_command(
     context: typer.Context,
-    stack: EarlyStackOption = None,
+    stack: NameOption = None,
     back: Annotated[bool, typer.Option("--back", help="Move slots back to where they were before.")] = False,
     stall_ms: StallOption = Limits.stall_seconds * 1000,
     rate_mb: RateOption = None,
     as_json: JsonOption = False,
 ) -> None:
     """Stop a move: half-moved slots are finished, all others stay where they are."""
-    access = load_access(stack_of(context, stack))
+    access = stack_of(context, stack).access()
     with _moving(access) as (report, watch):
         result = abort(access, back, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json)
@@ -175,7 +175,7 @@ def show_plan(console: Console, proposal: Proposal) -> None:
 def _moving(access: Access) -> Iterator[tuple[Callable[[str], None], Callable[[Progress], None]]]:
     """Hold the lock of a reshard, and show its progress."""
     inventory = access.inventory
-    with alone(inventory.stack, RESHARD), noted(inventory, "reshard"), show_progress(make_console(stderr=True)) as callbacks:
+    with locks_of(access).hold(RESHARD), noted(inventory, "reshard"), show_progress(make_console(stderr=True)) as callbacks:
         yield callbacks
 
 

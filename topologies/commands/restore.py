@@ -37,8 +37,9 @@ from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.stack.inventory import Access
-from topologies.stack.lock import RESTORE, require_no_rival
-from topologies.stack.pulumi import load_access
+from topologies.stack.lock import RESTORE
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
 
 
 def main(
@@ -72,20 +73,22 @@ def main(
         "--shards": shards, "--open-early": open_early, "--abandon": give_up,
     }  # fmt: skip
     _refuse_combinations({option for option, value in given.items() if value})
-    require_no_rival(to or stack, RESTORE)
+    is_made = shards is not None and to is not None and at is None and is_new(stack.project, to)
+    receiver = stack.project.stack(to) if to else stack
+    receiver.locks.require_no_rival(RESTORE)
     if give_up:
         _abandon(stack, as_json)
     elif at is not None:
         if shards is not None:
-            require_shards(load_access(to or stack).inventory, shards)
+            require_shards(receiver.access().inventory, shards)
         restore_moment(stack, at, to, replace, as_json)
-    elif shards is not None and to is not None and is_new(to):
+    elif is_made and shards is not None and isinstance(receiver, SpecStack):
         if replace or rebuild_first or open_early:
             raise UsageError(f"stack {to} is made by --shards; leave --replace, --rebuild and --open-early out")
-        _restore_into_new(backups_of(stack), backup, shards, to, as_json)
+        _restore_into_new(backups_of(stack), backup, shards, receiver, as_json)
     else:
         backups = backups_of(stack)
-        target = load_access(to) if to else backups.access or load_access(stack)
+        target = receiver.access()
         if shards is not None:
             require_shards(target.inventory, shards)
         manifest = run_job(backups, Show(backup, to_restore=True))
@@ -110,10 +113,10 @@ def _refuse_combinations(given: set[str]) -> None:
             raise UsageError(f"{option} does not go together with {', '.join(sorted(extra))}")
 
 
-def _abandon(stack: str, as_json: bool) -> None:
-    opened = abandon(load_access(stack))
+def _abandon(stack: Stack, as_json: bool) -> None:
+    opened = abandon(stack.access())
     if as_json:
-        print_json({"stack": stack, "opened": opened})
+        print_json({"stack": stack.name, "opened": opened})
     else:
         make_console().print(f"stack {stack}: {', '.join(opened)} opened" if opened else f"stack {stack} is not closed")
 
@@ -150,15 +153,15 @@ def show(done: FileRestoreResult) -> None:
     make_console().print(f"restored backup {done.backup} into stack {done.stack}: {done.key_count:,} keys, {proof}; {times}")
 
 
-def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: str, as_json: bool) -> None:
+def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: SpecStack, as_json: bool) -> None:
     began = time.monotonic()
     manifest = run_job(backups, Show(backup, to_restore=True))
     if missing := gaps(manifest):
         raise CheckFailed("; ".join(missing) + ". Nothing was changed")
-    path = bring_up(to, spec_of(manifest, backups, shards, to))
+    path = bring_up(to, spec_of(manifest, backups, shards, to.name))
     took = time.monotonic() - began
     if as_json:
-        print_json({"backup": manifest.id, "stack": to, "shards": shards, "spec": str(path), "up_seconds": round(took, 3)})
+        print_json({"backup": manifest.id, "stack": to.name, "shards": shards, "spec": str(path), "up_seconds": round(took, 3)})
         return
     make_console().print(
         f"stack {to} is up with {shards} shards and the data of backup {manifest.id} after {took:.1f} s; its spec is {path}",

@@ -9,11 +9,10 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.health.observation import observe
 from topologies.rotation.progress import is_unfinished
-from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, read, rotate
+from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.rotation.schedule import What, what_is_due
 from topologies.spec.durations import seconds_of
 from topologies.spec.fields.rotation import RotationSettings
-from topologies.stack.pulumi import load_access
 
 
 def main(
@@ -41,14 +40,14 @@ def main(
     if user and what != "passwords":
         raise UsageError("--user goes with `passwords` only")
     console = make_console(stderr=True)
-    access = load_access(stack)
+    access = stack.access()
     settings = RotationSettings.model_validate(access.inventory.spec.get("rotation", {}))
     grace_seconds = seconds_of(settings.grace) if grace is None else grace
     observation = observe(access)
     wanted: Sequence[What] = [what] if what else [*what_is_due(access.inventory, settings, observation)]
-    if not wanted and not is_unfinished(read(stack), access.inventory):
+    if not wanted and not is_unfinished(stack.rotations(), access.inventory):
         if as_json:
-            print_json({"stack": stack})
+            print_json({"stack": stack.name})
         else:
             make_console().print("nothing is due")
         return ExitCode.OK
@@ -70,7 +69,7 @@ def main(
         console.print("rotate: interrupted; nobody is locked out, and the same command, or --if-due, continues")
         raise
     if as_json:
-        print_json({"stack": stack, **done.model_dump(mode="json", exclude_defaults=True)})
+        print_json({"stack": stack.name, **done.model_dump(mode="json", exclude_defaults=True)})
     elif done.unfinished:
         until = f"{done.ends:%Y-%m-%d %H:%M:%S} UTC" if done.ends else "the next step"
         make_console().print(f"applications have until {until} to use the new `connection`; then --if-due continues")

@@ -30,12 +30,10 @@ from topologies.hosts.kernel_settings import host_hints
 from topologies.monitoring.problems import with_monitoring
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
-from topologies.security.rotation_phases import config_key, parse
 from topologies.servers.node_connections import Fleet
-from topologies.stack import other_project
 from topologies.stack.inventory import Access, Inventory
-from topologies.stack.pulumi import load_access
-from topologies.stack.stack_config import settings
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}
 
@@ -156,12 +154,12 @@ def main(
     interval: Annotated[float, typer.Option(min=0.2, help="Seconds between two looks with --watch.")] = 2.0,
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
-    access = load_access(stack)
+    access = stack.access()
     with Fleet(access) as fleet:
         first = look(fleet, access.inventory)
         hints = host_hints(access.inventory, [node.name for node in first.answering])
         hints += tuple(use.describe(datetime.now(UTC)) for use in old_password_use(fleet, access.inventory))
-        hints += _rotation_hints(access.inventory)
+        hints += _rotation_hints(stack, access.inventory)
         if warning := authority_warning(access.inventory, datetime.now(UTC)):
             hints += (warning,)
         if watch:
@@ -185,13 +183,9 @@ def _without_answer(judged: StackVerdict, inventory: Inventory) -> str:
     )
 
 
-def _rotation_hints(inventory: Inventory) -> tuple[str, ...]:
-    """From the stack's configuration file. For a stack of another project Pulumi would have to be asked, which takes too long."""
-    stack = inventory.stack
-    if other_project.is_meant():
-        return ()
-    rotations = parse(settings(stack).get(config_key(stack)), stack)
-    return tuple(describe(rotations, inventory, datetime.now(UTC)))
+def _rotation_hints(stack: Stack, inventory: Inventory) -> tuple[str, ...]:
+    """From the stack's configuration file. For a stack of a program Pulumi would have to be asked, which takes too long."""
+    return tuple(describe(stack.rotations(), inventory, datetime.now(UTC))) if isinstance(stack, SpecStack) else ()
 
 
 def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, interval: float) -> None:

@@ -11,10 +11,10 @@ from topologies.errors import ExitCode, ToolkitError
 from topologies.health.observation import observe
 from topologies.provision.publishing import publish_primary
 from topologies.servers.node_connections import endpoint
-from topologies.stack import other_project
 from topologies.stack.inventory import Access
-from topologies.stack.lock import SWITCHOVER, alone
-from topologies.stack.pulumi import load_access
+from topologies.stack.lock import SWITCHOVER
+from topologies.stack.program_project import SavedStack
+from topologies.stack.stack import Stack
 from topologies.switchover import Switched, switchover
 
 
@@ -29,10 +29,10 @@ def main(
 ) -> int:
     """Make a replica the primary of its shard and wait until ROLE on both sides confirms it."""
     console = make_console(stderr=True)
-    with alone(stack, SWITCHOVER):
-        access = load_access(stack)
+    with stack.locks.hold(SWITCHOVER):
+        access = stack.access()
         done = _unpublished(access, to) or switchover(access, shard, to, takeover, report=console.print)
-        is_published = _publish(access, done.new, console.print)
+        is_published = _publish(stack, access, done.new, console.print)
     if as_json:
         print_json({"shard": done.shard, "old": done.old, "new": done.new, "took_seconds": round(done.took_seconds, 3)})
     else:
@@ -51,18 +51,18 @@ def _unpublished(access: Access, to: str | None) -> Switched | None:
     return Switched(1, published, to, 0.0)
 
 
-def _publish(access: Access, name: str, report: Callable[[str], None]) -> bool:
+def _publish(stack: Stack, access: Access, name: str, report: Callable[[str], None]) -> bool:
     """Let the URL of a plain replication lead to the node `name`; returns False when that failed."""
     inventory = access.inventory
     if inventory.published_primary is None:
         return True
     node, again = inventory.node(name), f"`redis-topologies switchover --stack {inventory.stack} --to {name}`"
     report(f"applications reach the primary at {':'.join(map(str, endpoint(node)))} on the host, {node.address} in the network")
-    if other_project.outputs_file():
+    if isinstance(stack, SavedStack):
         report(f"saved outputs cannot publish that: run {again} in the stack's project, or its next `up` hands the role back")
         return True
     try:
-        publish_primary(inventory, name)
+        publish_primary(stack, inventory, name)
     except ToolkitError as error:
         report(f"the output `connection` still leads to {inventory.published_primary}: {error}; {again} publishes {name}")
         return False

@@ -1,21 +1,44 @@
-"""Brings a stack up, after repairs where an earlier run was interrupted.
+"""Brings a stack up, after repairs where an earlier run was interrupted."""
 
-usage: redis-topologies up --stack STACK [options of pulumi up]
-"""
+from pathlib import Path
+from typing import Annotated
 
 import typer
 
-from topologies.commands._command import NewStackOption, new_app
+from topologies.commands._command import NameOption, new_app, project_of, project_options
+from topologies.commands._spec_file import overrides_of, spec_argument, stack_of_file
+from topologies.errors import UsageError
 from topologies.provision.bring_up import bring_up
 from topologies.provision.bring_up_program import bring_up_program
-from topologies.stack import other_project
+from topologies.stack.find_project import project_for_files
+from topologies.stack.program_project import ProgramProject
+from topologies.stack.stack_config import SPEC_KEY
 
 app = new_app()
 
 
-@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True})
-def main(context: typer.Context, stack: NewStackOption) -> int:
-    """Bring a stack up; other options go to `pulumi up`."""
-    if other_project.is_meant():
-        return bring_up_program(context.args)
-    return bring_up(stack, context.args)
+@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True}, options_metavar="[FILE] [OPTIONS]")
+def main(
+    context: typer.Context,
+    stack: NameOption = None,
+    settings: Annotated[
+        list[str] | None,
+        typer.Option("--set", metavar="PATH=VALUE", help="Override a field of the spec, also for later updates. Repeatable."),
+    ] = None,
+    unset: Annotated[list[str] | None, typer.Option(metavar="PATH", help="Remove such an override. Repeatable.")] = None,
+) -> int:
+    """Create a stack from the spec in FILE, or bring it to what is declared. Other options go to `pulumi up`.
+
+    The stack is named after the file, unless --stack gives a name. In your own Pulumi program, all its stacks are updated.
+    """
+    changes = {**dict.fromkeys(unset or ()), **overrides_of(settings or [])}
+    file, options = spec_argument(context.args)
+    if file:
+        target = stack_of_file(project_for_files(project_options(context)), file, stack)
+        return bring_up(target, options, changes, Path(file).resolve(), may_switch_file=stack is not None)
+    project = project_of(context, stack)
+    if isinstance(project, ProgramProject):
+        return bring_up_program(project, options, stack, changes)
+    if SPEC_KEY in changes:
+        raise UsageError("name another spec as an argument: `redis-topologies up FILE --stack NAME`")
+    return bring_up(project.stack(stack), options, changes)

@@ -16,7 +16,6 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.observation import observe
 from topologies.stack.inventory import Access
-from topologies.stack.pulumi import load_access
 from topologies.verify.run_checks import Check, Collector, check_stack
 
 MAX_FAILURES_SHOWN = 40
@@ -65,16 +64,16 @@ def exit_code(checks: Iterable[Check]) -> ExitCode:
 
 def main(stack: StackOption, as_json: JsonOption = False) -> int:
     """Check a running stack against what is declared."""
-    access = load_access(stack)
+    access = stack.access()
     require_up(access)
     started = time.monotonic()
-    collector = check_stack(stack)
+    collector = check_stack(access)
     seconds = time.monotonic() - started
     code = exit_code(collector.checks)
     if as_json:
         print_json(
             {
-                "stack": stack,
+                "stack": stack.name,
                 "topology": access.inventory.topology,
                 "as_declared": code == ExitCode.OK,
                 "passed": sum(check.passed for check in collector.checks),

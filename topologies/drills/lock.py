@@ -13,8 +13,10 @@ from docker.errors import APIError, NotFound
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.errors import Busy, Unreachable
 from topologies.hosts import owned_objects
-from topologies.stack.lock import DRILL, alone
+from topologies.stack.inventory import Access
+from topologies.stack.lock import DRILL
 from topologies.stack.runs import is_alive
+from topologies.stack.stack import locks_of
 
 PURPOSE = "drill-lock"
 HOLDER = "redis-topologies.drill.holder"
@@ -26,9 +28,9 @@ def lock_name(stack: str) -> str:
 
 
 @contextlib.contextmanager
-def drill_lock(containers: StackContainers, drill: str) -> Iterator[None]:
+def drill_lock(access: Access, drill: str) -> Iterator[None]:
     """Hold the locks of a drill. Raises Busy while other load runs, or an operation that a drill excludes."""
-    with load_lock(containers, drill), alone(containers.inventory.stack, DRILL):
+    with load_lock(StackContainers(access.inventory), drill), locks_of(access).hold(DRILL):
         yield
 
 

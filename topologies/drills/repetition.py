@@ -16,6 +16,7 @@ from topologies.drills.load.processes import LoadProcesses
 from topologies.errors import ToolkitError
 from topologies.hosts.update_stack import update_stack
 from topologies.stack.inventory import Access
+from topologies.stack.stack import origin_of
 from topologies.switchover import switchover
 
 RECOVERY_SECONDS = 60.0
@@ -160,7 +161,7 @@ class RepetitionRun:
         self._phase("apply")
         self._report("another `pulumi up`")
         try:
-            changes = update_stack(self.access.inventory)
+            changes = update_stack(origin_of(self.access))
         except ToolkitError as error:
             self.problems.append(f"repetition {self.number}: {error}")
             return

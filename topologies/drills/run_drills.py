@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from topologies.drills.definition import Drill
-from topologies.drills.faults.containers import StackContainers
 from topologies.drills.lock import drill_lock
 from topologies.drills.repetition import STEADY_SECONDS, Progress
 from topologies.drills.report import html, journal, junit
@@ -14,8 +13,8 @@ from topologies.drills.report.journal import Journal
 from topologies.drills.runner import DrillRequest, DrillRunner, create_folder
 from topologies.drills.twin import twin_of
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
-from topologies.stack import pulumi
 from topologies.stack.inventory import Access
+from topologies.stack.stack import origin_of
 
 MAX_ATTEMPTS = 4
 """How often a drill is run whose result is void because the machine stalled."""
@@ -50,7 +49,7 @@ class DrillResult:
 
 def run_drill(access: Access, request: DrillRequest, report_progress: Progress) -> Journal:
     """Run a drill and write its report. Raises ToolkitError if it is refused, before anything is broken."""
-    with drill_lock(StackContainers(access.inventory), request.drill.name):
+    with drill_lock(access, request.drill.name):
         return run_unlocked(access, request, report_progress)
 
 
@@ -63,7 +62,7 @@ def run_all(
     if another drill runs on the stack.
     """
     results: list[DrillResult] = []
-    with drill_lock(StackContainers(access.inventory), "run-all"):
+    with drill_lock(access, "run-all"):
         for request in requests:
             was_refused = bool(results) and results[-1].refusal is not None
             patience = STEADY_SECONDS_AFTER_REFUSAL if was_refused else STEADY_SECONDS
@@ -113,7 +112,7 @@ def run_unlocked(access: Access, request: DrillRequest, report_progress: Progres
 
 def _current_access(access: Access, drill: Drill) -> Access:
     """The access to a stack after a drill, which may have changed its passwords and certificates."""
-    return pulumi.load_access(access.inventory.stack) if drill.changes_logins else access
+    return origin_of(access).reread() if drill.changes_logins else access
 
 
 @contextlib.contextmanager

@@ -14,7 +14,8 @@ from topologies.migration.release import give_up, release_source, source_to_rele
 from topologies.migration.return_risk import find_return_risk
 from topologies.servers.closed_for_restore import is_for_migration, is_given_up
 from topologies.stack.inventory import Access, Inventory
-from topologies.stack.lock import MIGRATION, alone
+from topologies.stack.lock import MIGRATION
+from topologies.stack.stack import locks_of
 
 
 def abandon(access: Access) -> bool:
@@ -24,7 +25,7 @@ def abandon(access: Access) -> bool:
     the stack was emptied. Raises CheckFailed when there is nothing to give up.
     """
     inventory = access.inventory
-    with alone(inventory.stack, MIGRATION):
+    with locks_of(access).hold(MIGRATION):
         record = read_record(inventory.stack)
         refuse_during_return(record, inventory.stack)
         if record and record.state == "moved":

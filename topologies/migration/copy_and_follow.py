@@ -34,7 +34,8 @@ from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
 from topologies.stack.inventory import Access
-from topologies.stack.lock import MIGRATION, alone
+from topologies.stack.lock import MIGRATION
+from topologies.stack.stack import locks_of
 
 MOST_BEGINNINGS = 3
 
@@ -48,7 +49,7 @@ def copy_source(
     CheckFailed when it cannot hold the data of the source, or differs from it after the copy.
     """
     stack = access.inventory.stack
-    with alone(stack, MIGRATION), telling_what_stays_closed(access, say):
+    with locks_of(access).hold(MIGRATION), telling_what_stays_closed(access, say):
         if (record := read_record(stack)) and record.state == "moved":
             raise CheckFailed(has_taken_over(record, stack))
         refuse_during_return(record, stack)

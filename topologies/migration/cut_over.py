@@ -29,7 +29,8 @@ from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
 from topologies.servers.closed_for_restore import CHECK, is_for_migration
 from topologies.stack.inventory import Access
-from topologies.stack.lock import MIGRATION, alone
+from topologies.stack.lock import MIGRATION
+from topologies.stack.stack import locks_of
 
 REACH_SECONDS = 5.0
 """How long the last changes may take. Then writes pass again where they did, and nothing has changed."""
@@ -80,7 +81,7 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
     Returns None when an earlier run had moved the writes already, and only the stack had to be opened.
     """
     stack = access.inventory.stack
-    with alone(stack, MIGRATION):
+    with locks_of(access).hold(MIGRATION):
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state == "moved":
@@ -135,7 +136,7 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
     others can have written to the source since the cut-over, unless `discard`.
     """
     stack = access.inventory.stack
-    with alone(stack, MIGRATION), telling_what_stays_closed(access, say):
+    with locks_of(access).hold(MIGRATION), telling_what_stays_closed(access, say):
         record = _require_record(stack)
         source = record.source
         if record.state == "copying":
@@ -170,7 +171,7 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
 def confirm(access: Access) -> None:
     """End a migration after its cut-over: forget the source and its login."""
     stack = access.inventory.stack
-    with alone(stack, MIGRATION):
+    with locks_of(access).hold(MIGRATION):
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state != "moved":

@@ -1,7 +1,7 @@
 """Brings up everything that a user's own Pulumi program declares, and heals its stacks as `bring_up.py` heals one."""
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 
 import docker
@@ -9,56 +9,84 @@ import docker
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
 from topologies.hosts.docker_client import docker_client
 from topologies.provision.healing import finish_healing, heal
-from topologies.provision.recovery import StackState, parse_state, remove_unknown
-from topologies.stack import other_project, pulumi
-from topologies.stack.inventory import Access, parse_access
-from topologies.stack.lock import UPDATE, alone
-from topologies.stack.ownership import backend_folder, backend_url
+from topologies.provision.recovery import StackState, finish_pending, parse_state, remove_unknown
+from topologies.provision.update_hosts import clean_former_places, clean_newcomers, leave_out_silent_hosts, report_absent
+from topologies.pulumi_cli.processes import end_orphaned_plugins
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.absent_hosts import absent_hosts
+from topologies.stack.lock import UPDATE
+from topologies.stack.program_project import ProgramProject, ProgramStack
+from topologies.stack.stack import Changes
 
 OTHER_STACK = ("-s", "-C", "--cwd")
 """Options with which Pulumi updates another stack than the one whose state is read here."""
 
 
-def bring_up_program(options: Sequence[str] = ()) -> int:
+def bring_up_program(
+    project: ProgramProject, options: Sequence[str] = (), name: str | None = None, changes: Changes | None = None
+) -> int:
     """Run `pulumi up` with `options`; returns one of our exit codes. Without a terminal, nothing is asked.
 
-    Raises Busy while another process changes one of the program's stacks.
+    `changes` override fields of the stack `name` from now on. Raises Busy while another process changes one of the stacks.
     """
-    arguments = ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options]
-    state = _deployed_state(options)
-    owners = {one.stack: one.owner for one in state.objects if one.stack}
+    home = project.home
+    owners = {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
+    if changes or (name and owners):
+        target = project.by_full_name(name if name and (name in owners or not owners) else project.stack(name).name)
     with ExitStack() as locks:
         for stack in owners:
-            locks.enter_context(alone(stack, UPDATE))
-            pulumi.release_stale_locks(stack)
-        engines = _engines(state)
-        if engines is None:
-            return pulumi.run_in_other_project(arguments)
-        is_certain = not state.pending and _has_local_backend()
-        for stack, owner in owners.items():
-            remove_unknown(engines, stack, state, is_certain, keeps_data=True, owner=owner)
-        heal(", ".join(owners), state, engines, _report)
-        code = pulumi.run_in_other_project(arguments)
-        if code == ExitCode.OK:
-            finish_healing(state, engines, _report, _stacks)
-        return code
+            locks.enter_context(project.by_full_name(stack).locks.hold(UPDATE))
+            home.release_stale_locks(stack)
+        if changes:
+            _override(target, changes)
+        return _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
 
 
-def _deployed_state(options: Sequence[str]) -> StackState:
+def _deployed_state(home: PulumiStack, options: Sequence[str]) -> StackState:
     """Empty where Pulumi has yet to ask for a stack, or to create it."""
-    if other_project.outputs_file() or any(option.startswith(OTHER_STACK) for option in options):
+    if any(option.startswith(OTHER_STACK) for option in options):
         return StackState()
     try:
-        return parse_state(pulumi.state_of_program())
+        return parse_state(home.export())
     except Busy:
         raise
     except ToolkitError:  # `pulumi up` offers a way out, or fails with the same reason
         return StackState()
 
 
-def _stacks() -> list[Access]:
-    found = other_project.stacks_in_state(pulumi.state_of_program("--show-secrets"))
-    return [parse_access(outputs, stack) for stack, outputs in found.items()]
+def _override(stack: ProgramStack, changes: Changes) -> None:
+    if stack.outputs():
+        stack.spec(changes)  # refuses an unknown field before it is stored
+    stack.override(changes)
+
+
+def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Sequence[str]) -> int:
+    home = project.home
+    if not owners:
+        return home.run_in_terminal(arguments)
+    on_hosts = {stack: spec for stack in project.stacks() if stack.spec().hosts and (spec := stack.spec(stack.overrides()))}
+    absent = {stack: leave_out_silent_hosts(stack, spec) for stack, spec in on_hosts.items()}
+    state = parse_state(home.state, absent_hosts(home))
+    engines = _engines(state)
+    if engines is None:
+        return home.run_in_terminal(arguments)
+    is_certain = bool(state.pending) or home.workspace.backend_folder is not None
+    end_orphaned_plugins(home.workspace.folder)
+    state = finish_pending(home, state)
+    for name, owner in owners.items():
+        remove_unknown(engines, project.by_full_name(name), state, is_certain, keeps_data=True, owner=owner)
+    states = {stack: parse_state(home.state, absent_hosts(home), stack.resource_prefix) for stack in on_hosts}
+    for stack, spec in on_hosts.items():
+        clean_newcomers(stack, spec, states[stack])
+    heal(home, state, engines, _report)
+    code = home.run_in_terminal([*arguments, *state.options])
+    if code != ExitCode.OK:
+        return code
+    for stack in project.stacks():
+        if stack in states:
+            clean_former_places(stack, stack.spec(), states[stack])
+    finish_healing(state, engines, _report, lambda: [stack.access() for stack in project.stacks()])
+    return max((report_absent(stack, hosts) for stack, hosts in absent.items() if hosts), default=ExitCode.OK)
 
 
 def _engines(state: StackState) -> list[docker.DockerClient] | None:
@@ -68,11 +96,6 @@ def _engines(state: StackState) -> list[docker.DockerClient] | None:
     except Unreachable as error:
         _report(f"containers are left as they are: {error}")
         return None
-
-
-def _has_local_backend() -> bool:
-    project = other_project.project_folder()
-    return backend_folder(backend_url(project), project) is not None
 
 
 def _report(line: str) -> None:

@@ -13,9 +13,13 @@ from topologies.plan.nodes import Plan
 from topologies.provision.continuity import with_continuity
 from topologies.provision.owner import lasting_owner
 from topologies.provision.program import Instance, prepare_spec, problems_in_sentences, require_this_engine
+from topologies.provision.running_program import running_settings
 from topologies.provision.topology import Topology
 from topologies.spec.arguments import ClusterTopologyArgs, ReplicationTopologyArgs, SentinelTopologyArgs, StandaloneTopologyArgs
 from topologies.spec.load import spec_from_data
+from topologies.spec.overrides import describe_overrides
+from topologies.stack.program_project import overrides_key, parse_overrides
+from topologies.stack.stack_config import PROJECT
 
 LONGEST_NAME = 40
 DIGEST_LENGTH = 6
@@ -34,7 +38,10 @@ class _Declared(Topology):
             project, pulumi_stack = pulumi.get_project(), pulumi.get_stack()
             self.stack = stack_name(project, pulumi_stack, name)
             data = {"topology": topology, **plain(name, fields)}
-            spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack)
+            overrides = parse_overrides(running_settings(PROJECT).get(overrides_key(self.stack)), self.stack)
+            spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack, overrides)
+            if overrides:
+                pulumi.log.info(describe_overrides(self.stack, overrides))
             others = tuple(plan for stack, plan in _declared.items() if stack != self.stack)
             with lasting_owner(self.stack, f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}") as owner:
                 args = with_continuity(prepare_spec(spec, Instance(self.stack, owner, f"{name}-", others)))

@@ -1,32 +1,32 @@
 """What the Pulumi program takes from a stack's earlier life: the settings that it ran with, and the secrets of kept data."""
 
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pulumi
 
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.provision.running_program import running_home
 from topologies.provision.topology import TopologyArgs
+from topologies.pulumi_cli.failures import NoStack
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import deployed_settings, kept, stack_config
+from topologies.stack import deployed_settings, kept
 from topologies.stack.deployed_settings import SECRET, Deployed, Settings
-from topologies.stack.pulumi import NoStack
-from topologies.stack.stack_tags import PulumiStack
+from topologies.stack.stack_config import StackConfig
 
 
 def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> TopologyArgs:
-    """`args` with what a stack that is down has kept. `settings` are those of a checkout; a program declares its own.
+    """`args` with what a stack that is down has kept. `settings` are those of a spec file; a program declares its own.
 
     Raises ToolkitError when the settings are outdated, or the kept secrets cannot be read.
     """
     stack = args.plan.stack
-    name = f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}"
-    home = PulumiStack(name, Path.cwd())
-    args = replace(args, pulumi_stack=name)
+    home = running_home()
+    args = replace(args, pulumi_stack=str(home.name))
     if settings is not None:
         values = {key: SECRET if _is_secret(key) else value for key, value in settings.items()}
-        args = replace(args, settings=Deployed(values=values, file=stack_config.file_id(stack)))
+        args = replace(args, settings=Deployed(values=values, file=StackConfig(stack, home.workspace.folder).file_id()))
     if args.existing or not (args.has_kept_data or args.settings):
         return args
     record, in_state = _remains(home, stack, args.has_kept_data)
@@ -57,7 +57,9 @@ def _remains(home: PulumiStack, stack: str, has_kept_data: bool) -> tuple[kept.K
 def _require_same_stack(home: PulumiStack, args: TopologyArgs, settings: Settings, record: kept.Kept) -> None:
     """What `CredentialsProvider` checks while a stack is up."""
     stack = args.plan.stack
-    if reason := deployed_settings.refusal(stack, settings, deployed_settings.of_record(home, record)):
+    if reason := deployed_settings.refusal(
+        StackConfig(stack, home.workspace.folder), settings, deployed_settings.of_record(home, record)
+    ):
         raise InvalidInput(reason)
     if (record.engines == (LOCAL_HOST,)) == bool(args.plan.spec.hosts):
         raise InvalidInput(

@@ -7,7 +7,7 @@ from typing import Any, Literal
 from topologies.hosts.revival import OWNER_LABEL, Attachment
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.other_project import COMPONENT_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE
 
 Kind = Literal["container", "network", "volume", "image"]
 KINDS: Mapping[str, Kind] = {

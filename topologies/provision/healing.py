@@ -16,12 +16,13 @@ from topologies.hosts.revival import revive
 from topologies.progress import Report
 from topologies.provision.deployed_objects import DeployedObject
 from topologies.provision.recovery import StackState, refresh
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.inventory import Access
 
 Engines = Sequence[docker.DockerClient]
 
 
-def heal(stack: str, state: StackState, engines: Engines, report: Report) -> None:
+def heal(home: PulumiStack, state: StackState, engines: Engines, report: Report) -> None:
     """Before an update: revive containers, and tell Pulumi what is gone, so that it creates that again.
 
     A container that cannot run yet stops nothing: the update may bring its network back, or move its node away.
@@ -32,7 +33,7 @@ def heal(stack: str, state: StackState, engines: Engines, report: Report) -> Non
     gone = [one for one in state.objects if one.kind in ("container", "network") and one.id not in present]
     if gone:
         report(f"gone, and created again by Pulumi: {', '.join(f'{one.kind} {one.name}' for one in gone)}")
-        refresh(stack, [option for one in state.objects if one.id not in present for option in ("--target", one.urn)])
+        refresh(home, [option for one in state.objects if one.id not in present for option in ("--target", one.urn)])
 
 
 def finish_healing(state: StackState, engines: Engines, report: Report, stacks: Callable[[], Iterable[Access]]) -> None:

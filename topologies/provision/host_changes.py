@@ -1,9 +1,7 @@
 """Empties a Docker host of a stack for maintenance, lets it have nodes again, or gives it up for good."""
 
-import json
-import tempfile
 from collections.abc import Collection, Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 from topologies.backup.docker_objects import agent_container
 from topologies.converge.leaving_nodes import takes_no_part
@@ -17,16 +15,20 @@ from topologies.hosts.docker_client import clients_or_errors, docker_client
 from topologies.hosts.swarm import remove_host
 from topologies.progress import Report
 from topologies.provision.bring_up import bring_up
+from topologies.provision.bring_up_program import bring_up_program
 from topologies.provision.old_copies import require_no_old_copies
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import HostSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import absent_hosts, pulumi, stack_config
+from topologies.stack import absent_hosts
 from topologies.stack.inventory import Inventory
-from topologies.stack.lock import UPDATE, alone, require_no_rival, require_none
+from topologies.stack.lock import UPDATE
+from topologies.stack.program_project import ProgramProject
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
 
 
-def drain(stack: str, host: str) -> int:
+def drain(stack: Stack, host: str) -> int:
     """Move all nodes of a host to others, one after the other; returns one of our exit codes.
 
     Raises ToolkitError when that is not possible now, before the spec says so: every later `up` would fail.
@@ -36,11 +38,11 @@ def drain(stack: str, host: str) -> int:
     _require_host(spec, host)
     _require_enough_others(stack, spec, host)
     _require_all_answer(stack, spec)
-    pulumi.query(["config", "set", "--plaintext", _key(host), "true"], stack)
-    return bring_up(stack)
+    _set_drained(stack, host, True)
+    return _bring_up(stack)
 
 
-def resume(stack: str, host: str, report: Report = print) -> int:
+def resume(stack: Stack, host: str, report: Report = print) -> int:
     """Let a drained host have its share of the nodes again, also of the primaries.
 
     Raises CheckFailed when it has data from before it was forgotten.
@@ -48,15 +50,15 @@ def resume(stack: str, host: str, report: Report = print) -> int:
     _require_idle(stack)
     spec = _spec(stack)
     _require_host(spec, host)
-    pulumi.query(["config", "rm", _key(host)], stack)
+    _set_drained(stack, host, False)
     require_no_old_copies(stack, host, docker_client(spec.hosts[host].docker))
-    code = bring_up(stack)
+    code = _bring_up(stack)
     if code == ExitCode.OK:
-        spread_primaries(pulumi.load_access(stack), report)
+        spread_primaries(stack.access(), report)
     return code
 
 
-def forget(stack: str, host: str, accept_loss: bool = False, report: Report = print) -> int:
+def forget(stack: Stack, host: str, accept_loss: bool = False, report: Report = print) -> int:
     """Make the nodes of a host that is lost for good anew on others. If the machine comes back, it cannot take part any more.
 
     Raises CheckFailed when no other host has a copy of their data, unless the user does `accept_loss`.
@@ -65,34 +67,30 @@ def forget(stack: str, host: str, accept_loss: bool = False, report: Report = pr
     _require_idle(stack)
     spec = _spec(stack)
     if host == LOCAL_HOST and spec.hosts:
-        report(f"if the former machine comes back, remove its backup agent: docker rm --force {agent_container(stack)}")
+        report(f"if the former machine comes back, remove its backup agent: docker rm --force {agent_container(stack.name)}")
         return _without_host(stack, host)
     _require_host(spec, host)
     _require_enough_others(stack, spec, host)
     _require_lost(stack, spec, host, accept_loss)
     remove_host({name: one for name, one in spec.hosts.items() if name != host}, spec.hosts[host])
     report(f"host {host} is no member of the swarm any more, so its containers cannot join if it comes back")
-    pulumi.query(["config", "set", "--plaintext", _key(host), "true"], stack)
+    _set_drained(stack, host, True)
     return _without_host(stack, host)
 
 
-def _without_host(stack: str, host: str) -> int:
+def _without_host(stack: Stack, host: str) -> int:
     """Bring the stack up without what Pulumi knows of a host."""
-    with alone(stack, UPDATE):
-        pulumi.release_stale_locks(stack)
-        state = without(json.loads(pulumi.query(["stack", "export"], stack)), host)
-        with tempfile.NamedTemporaryFile("w", suffix=".json") as file:  # the secrets in it are encrypted
-            json.dump(state, file)
-            file.flush()
-            pulumi.query(["stack", "import", "--file", file.name], stack)
-    absent_hosts.forget(host)
-    return bring_up(stack)
+    with stack.locks.hold(UPDATE):
+        stack.home.release_stale_locks(stack.name)
+        stack.home.import_state(without(stack.home.export(), host, stack.resource_prefix))
+    absent_hosts.forget(stack.home, host)
+    return _bring_up(stack)
 
 
-def without(exported: dict[str, Any], host: str) -> dict[str, Any]:
+def without(exported: dict[str, Any], host: str, prefix: str = "") -> dict[str, Any]:
     """An exported state without everything on a host, and without mentions of it. Pure."""
     resources = exported["deployment"]["resources"]
-    gone = frozenset(absent_hosts.resources_on(resources, [host]))
+    gone = frozenset(absent_hosts.resources_on(resources, [host], prefix))
     kept = [_not_mentioning(one, gone) for one in resources if one["urn"] not in gone]
     return {**exported, "deployment": {**exported["deployment"], "resources": kept}}
 
@@ -108,18 +106,24 @@ def _not_mentioning(resource: Mapping[str, Any], gone: Collection[str]) -> dict[
     return changed
 
 
-def _require_idle(stack: str) -> None:
+def _require_idle(stack: Stack) -> None:
     """Raises Busy when `bring_up` would, before the configuration or the swarm is changed."""
-    require_none(stack, UPDATE)
-    require_no_rival(stack, UPDATE)
+    stack.locks.require_none(UPDATE)
+    stack.locks.require_no_rival(UPDATE)
 
 
-def _spec(stack: str) -> Spec:
-    return stack_config.read_spec(stack, stack_config.settings(stack))
+def _spec(stack: Stack) -> Spec:
+    return stack.spec(stack.overrides())
 
 
-def _key(host: str) -> str:
-    return f"{stack_config.PROJECT}:hosts.{host}.drained"
+def _set_drained(stack: Stack, host: str, is_drained: bool) -> None:
+    stack.override({f"hosts.{host}.drained": "true" if is_drained else None})
+
+
+def _bring_up(stack: Stack) -> int:
+    if isinstance(stack, SpecStack):
+        return bring_up(stack)
+    return bring_up_program(cast(ProgramProject, stack.project), ["--yes", "--skip-preview"])
 
 
 def _require_host(spec: Spec, host: str) -> None:
@@ -127,7 +131,7 @@ def _require_host(spec: Spec, host: str) -> None:
         raise UsageError(f"there is no host {host!r} in the spec; its hosts are {', '.join(spec.hosts) or 'none'}")
 
 
-def _require_all_answer(stack: str, spec: Spec) -> None:
+def _require_all_answer(stack: Stack, spec: Spec) -> None:
     found = clients_or_errors({name: one for name, one in spec.hosts.items() if not one.drained})
     if silent := [name for name, client in found.items() if isinstance(client, Unreachable)]:
         raise Unreachable(
@@ -136,15 +140,15 @@ def _require_all_answer(stack: str, spec: Spec) -> None:
         )
 
 
-def _require_enough_others(stack: str, spec: Spec, host: str) -> None:
+def _require_enough_others(stack: Stack, spec: Spec, host: str) -> None:
     """Raises InvalidInput when the other hosts cannot have all nodes."""
     hosts = {**spec.hosts, host: spec.hosts[host].model_copy(update={"drained": True})}
-    check(spec.model_copy(update={"hosts": hosts}), stack).raise_if_invalid(f"the spec of stack {stack} without host {host}")
+    check(spec.model_copy(update={"hosts": hosts}), stack.name).raise_if_invalid(f"the spec of stack {stack} without host {host}")
 
 
-def _require_lost(stack: str, spec: Spec, host: str, accept_loss: bool) -> None:
+def _require_lost(stack: Stack, spec: Spec, host: str, accept_loss: bool) -> None:
     """Raises CheckFailed while the engine or a node of a host answers, and when data would be lost with the host."""
-    access = pulumi.load_access(stack)
+    access = stack.access()
     observation = observe(access)
     alive = [node.name for node in observation.answering if access.inventory.node(node.name).docker_host == host]
     if alive or _answers(spec.hosts[host]):

@@ -14,8 +14,8 @@ from topologies.converge.leaving_nodes import takes_no_part
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.provision.recovery import volumes_of
-from topologies.stack import pulumi
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.stack.stack import Stack
 
 IN_USE = 409
 
@@ -53,7 +53,7 @@ def needed_copies(observation: Observation, found: Sequence[OldCopy]) -> Iterato
             )
 
 
-def require_no_old_copies(stack: str, host: str, engine: Any) -> None:
+def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
     """Raises CheckFailed when a host that comes back, and is to have nodes again, has data of nodes that run elsewhere.
 
     A node that moves there would start with it. Nothing proves that the others had a copy when the host was forgotten.
@@ -67,7 +67,7 @@ def require_no_old_copies(stack: str, host: str, engine: Any) -> None:
 
 
 def delete_old_copies(
-    stack: str, engines: Mapping[str, Any], known_before: Set[tuple[str, str]], report: Callable[[str], None]
+    stack: Stack, engines: Mapping[str, Any], known_before: Set[tuple[str, str]], report: Callable[[str], None]
 ) -> None:
     """Delete them on these Docker hosts. Raises CheckFailed, before any is deleted, when one may still be needed.
 
@@ -81,7 +81,7 @@ def delete_old_copies(
                 f"host {old.host} has data of {old.node.name} from an earlier time, which stays; if nobody needs it, delete it "
                 f"there: docker volume rm {old.volume}"
             )
-    if problems := list(needed_copies(observe(pulumi.load_access(stack)), found) if found else ()):
+    if problems := list(needed_copies(observe(stack.access()), found) if found else ()):
         raise CheckFailed("; ".join(problems))
     for old in found:
         try:
@@ -93,10 +93,10 @@ def delete_old_copies(
         report(f"deleted {old.volume} on host {old.host}: {old.node.name} runs on {old.node.docker_host}, with newer data")
 
 
-def _find(stack: str, engines: Mapping[str, Any]) -> tuple[OldCopy, ...]:
+def _find(stack: Stack, engines: Mapping[str, Any]) -> tuple[OldCopy, ...]:
     """What nodes that run elsewhere have on these Docker hosts."""
     try:
-        inventory = pulumi.load_access(stack).inventory
+        inventory = stack.access().inventory
     except Unreachable:  # its first `up` has not ended, so no node has moved
         return ()
     return tuple(old_copies(inventory, {name: volumes_of([client], stack) for name, client in engines.items()}))

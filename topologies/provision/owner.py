@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pulumi
 
 from topologies.errors import ToolkitError
-from topologies.stack.ownership import backend_folder, backend_url, owner_id
+from topologies.provision.running_program import running_home
+from topologies.stack.ownership import owner_id
 from topologies.stack.recorded_owner import OwnerRecord
 
 
@@ -17,12 +17,12 @@ def lasting_owner(stack: str, name: str, adopted: str | None = None) -> Iterator
 
     It is recorded only if the block ends without an error, so that an id which the engine's objects contradict does not stay.
     """
-    folder = Path(pulumi.get_root_directory() or ".")
-    url = backend_url(folder)
-    if backend_folder(url) is not None:
+    home = running_home()
+    url = home.workspace.backend_url
+    if home.workspace.backend_folder is not None:
         yield adopted or owner_id(name, url)
         return
-    record = OwnerRecord(stack, f"{pulumi.get_organization()}/{pulumi.get_project()}/{pulumi.get_stack()}", folder)
+    record = OwnerRecord(stack, home)
     known, is_read = adopted, False
     with _only_warning(stack):
         known, is_read = adopted or record.read(), True

@@ -20,6 +20,7 @@ from topologies.hosts.agent_engine import this_engine
 from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import address_of, clients_of, is_local
 from topologies.hosts.engine_state import EngineState, joined, read_state
+from topologies.hosts.free_addresses import ALL_PORTS
 from topologies.hosts.host_network import has_address, listening
 from topologies.hosts.owned_objects import inherited_labels
 from topologies.hosts.volume_files import declared_maxmemory, with_existing_nodes, with_unused_volumes
@@ -31,7 +32,7 @@ from topologies.plan.nodes import Plan, make_plan
 from topologies.plan.placement import place_nodes
 from topologies.plan.shape import shape
 from topologies.provision import parameter_trial
-from topologies.provision.address_allocation import ALL_PORTS, allocate, with_planned
+from topologies.provision.address_allocation import allocate, with_planned
 from topologies.provision.conflicts import problems
 from topologies.provision.continuity import with_continuity
 from topologies.provision.existing_nodes import own_containers, present_endpoints, shape_change
@@ -39,6 +40,7 @@ from topologies.provision.node_places import Placement, missing_hosts, placement
 from topologies.provision.official_images import with_available_image
 from topologies.provision.owner import lasting_owner
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
+from topologies.provision.running_program import running_home, running_settings
 from topologies.provision.topology import Topology, TopologyArgs
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
@@ -47,8 +49,9 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_OCTET
 from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
 from topologies.stack.inventory import Inventory
-from topologies.stack.lock import UPDATE, require_no_rival
-from topologies.stack.stack_config import OWNER_KEY, PROJECT, read_spec
+from topologies.stack.lock import UPDATE, Locks
+from topologies.stack.spec_project import SpecProject
+from topologies.stack.stack_config import OWNER_KEY, PROJECT
 
 if TYPE_CHECKING:
     from topologies.provision.change_preview import ChangePreview
@@ -84,7 +87,7 @@ class Refused(Unreachable):
 def run() -> None:
     """Register the stack."""
     gc.disable()  # the program lives for one update, and what it has made lives as long
-    stack, settings = pulumi.get_stack(), _settings(pulumi.get_project())
+    stack, settings = pulumi.get_stack(), running_settings(pulumi.get_project())
     with problems_in_sentences():
         args = with_continuity(prepare(stack, settings), settings)
     topology = Topology(stack, args)
@@ -113,27 +116,19 @@ def problems_in_sentences() -> Iterator[None]:
         raise pulumi.RunError(f"the Docker engine at {address_of()} failed: {error}; run the same command again") from None
 
 
-def _settings(project: str) -> dict[str, str]:
-    """Settings of a project in the stack's configuration."""
-    prefix = f"{project}:"
-    return {
-        key.removeprefix(prefix): value for key, value in pulumi.runtime.config.CONFIG.get().items() if key.startswith(prefix)
-    }
-
-
 def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
     """The plan of a stack by its configuration, and what exists of it; raises ToolkitError like `prepare_spec`."""
-    spec = read_spec(stack, settings)
+    spec = SpecProject(running_home().workspace.folder).stack(stack).spec_by(settings)
     with lasting_owner(stack, stack, settings.get(OWNER_KEY)) as owner:
         return prepare_spec(spec, Instance(stack, owner))
 
 
 def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     """The plan of a stack, and what exists of it; raises ToolkitError when the plan cannot be carried out."""
-    require_no_rival(instance.stack, UPDATE)
+    Locks(instance.stack, running_home()).require_no_rival(UPDATE)
     stack, absent = instance.stack, absent_hosts()
     engines = _engines(stack, spec, absent)
-    rotations = rotation_phases.parse(_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)
+    rotations = rotation_phases.parse(running_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)
     states = _states(spec, instance, engines)
     state = joined(states)
     if instance.resource_prefix:

@@ -1,4 +1,4 @@
-"""Finds the stacks that the Pulumi program of another project has made, also when they are down."""
+"""Finds the stacks that a user's own Pulumi program has made, also when they are down."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -7,11 +7,11 @@ from typing import Any
 from topologies.hosts.docker_client import docker_client, is_without_engine
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.provision.recovery import PROVIDER_TYPE, VOLUME_TYPE
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import kept
-from topologies.stack.other_project import COMPONENT_TYPE, project_folder
-from topologies.stack.ownership import backend_url, owner_id
-from topologies.stack.stack_tags import PulumiStack
+from topologies.stack.ownership import owner_id
+from topologies.stack.program_state import COMPONENT_TYPE
 
 HOST_PROVIDER_TYPE = f"{COMPONENT_TYPE}${PROVIDER_TYPE}"
 """In the URNs of the providers for the hosts of a spec; a stack without `hosts` uses that of the program."""
@@ -54,7 +54,7 @@ def _without_record(home: PulumiStack) -> Created:
     """Stacks that an earlier release took down, by the volumes on this environment's engine. Their owner id is the proof."""
     if is_without_engine():
         return Created({}, [])
-    program, url = home.run("stack", "--show-name", "--fully-qualify-stack-names").strip(), backend_url(project_folder())
+    program, url = home.run("stack", "--show-name", "--fully-qualify-stack-names").strip(), home.workspace.backend_url
     volumes = docker_client(LOCAL_HOST).api.volumes(filters={"label": [STACK_LABEL, OWNER_LABEL]}).get("Volumes") or ()
     found = {(volume["Labels"][STACK_LABEL], volume["Labels"][OWNER_LABEL]) for volume in volumes}
     owners = {

@@ -11,21 +11,20 @@ from typing import Any
 from topologies.errors import CheckFailed
 from topologies.plan.outputs import with_primary
 from topologies.provision.recovery import PRIMARY_TYPE
-from topologies.stack import pulumi
 from topologies.stack.inventory import Inventory
-from topologies.stack.other_project import COMPONENT_TYPE, stacks_in_state
+from topologies.stack.program_state import COMPONENT_TYPE, stacks_in_state
+from topologies.stack.stack import Stack
 
 STACK_TYPE = "pulumi:pulumi:Stack"
 SECRET_SIGNATURE = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - how Pulumi marks any secret value
 
 
-def publish_primary(inventory: Inventory, name: str) -> None:
+def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
     """The caller holds a lock that excludes updates. Raises CheckFailed while one is unfinished, and what Pulumi raises."""
-    stack = inventory.stack
-    state = pulumi.export(stack)
+    state = stack.home.state
     if state["deployment"].get("pending_operations"):
         raise CheckFailed(f"an update of stack {stack} is running or was interrupted")
-    pulumi.import_state(stack, with_published_primary(state, inventory, name))
+    stack.home.import_state(with_published_primary(state, inventory, name))
 
 
 def with_published_primary(state: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:

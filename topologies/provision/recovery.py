@@ -23,9 +23,10 @@ from topologies.hosts.volume_files import VOLUME_READER
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.parameter_trial import PARAMETER_TRIAL
+from topologies.pulumi_cli.processes import end_orphaned_plugins
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import HostSpec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import other_project, pulumi
 from topologies.stack.absent_hosts import (
     HOST_PROVIDER,
     absent_hosts,
@@ -35,10 +36,7 @@ from topologies.stack.absent_hosts import (
     provider_of,
     resources_on,
 )
-from topologies.stack.ownership import backend_folder, backend_url
-from topologies.stack.pulumi_processes import end_orphaned_plugins
-from topologies.stack.recorded_owner import owner_of
-from topologies.stack.stack_config import read_spec, settings
+from topologies.stack.stack import Stack
 
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"
 CONTAINER_TYPE = "docker:index/container:Container"
@@ -74,8 +72,12 @@ class StackState:
         return excluded(self.absent)
 
 
-def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = ()) -> StackState:
-    """Read the output of `pulumi stack export`. A stack that was never up has no deployment."""
+def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = (), prefix: str = "") -> StackState:
+    """Read the output of `pulumi stack export`. A stack that was never up has no deployment.
+
+    `engines` and `volumes` are those of the stack whose resource names begin with `prefix`.
+    """
+    host_provider = f"{prefix}{HOST_PROVIDER}"
     deployment = exported.get("deployment") or {}
     absent = tuple(resources_on(deployment.get("resources") or (), absent_hosts)) if absent_hosts else ()
     pending = tuple(
@@ -90,17 +92,17 @@ def parse_state(exported: Mapping[str, Any], absent_hosts: Collection[str] = ())
         if resource.get("urn") not in absent
     }
     engines = {
-        name_of(resource).removeprefix(HOST_PROVIDER): str(resource["inputs"]["host"])
+        name_of(resource).removeprefix(host_provider): str(resource["inputs"]["host"])
         for resource in resources
         if resource.get("type") == PROVIDER_TYPE and resource.get("inputs", {}).get("host")
-        if name_of(resource).startswith(HOST_PROVIDER) and resource.get("urn") not in absent
+        if name_of(resource).startswith(host_provider) and resource.get("urn") not in absent
     }
     ids = frozenset(str(resource["id"]) for resource in resources)
     noted = [resource.get("inputs", {}).get("agent_engine") for resource in resources if resource.get("type") == CREDENTIALS_TYPE]
     volumes = frozenset(
-        (provider.removeprefix(HOST_PROVIDER), str(resource["id"]))
+        (provider.removeprefix(host_provider), str(resource["id"]))
         for resource in resources
-        if resource.get("type") == VOLUME_TYPE and (provider := provider_of(resource)).startswith(HOST_PROVIDER)
+        if resource.get("type") == VOLUME_TYPE and (provider := provider_of(resource)).startswith(host_provider)
     )
     objects = tuple(found for found in deployed_objects(resources) if found.urn not in absent)
     publishes = any(resource.get("type") == PRIMARY_TYPE for resource in resources)
@@ -134,30 +136,31 @@ def only_copies(found: Collection[StackObject], state: StackState) -> tuple[Stac
     return tuple(one for one in running if one.id not in state.ids and one.shard not in served)
 
 
-def recover(stack: str, keeps_data: bool = True) -> StackState:
+def recover(stack: Stack, keeps_data: bool = True) -> StackState:
     """Do all repairs, on all hosts that answer; returns the state that the next command starts from.
 
     Raises Busy when another process changes the stack, Unreachable for a wrong passphrase or an unknown stack, and when the
     backup agent is on another machine: Pulumi would take it for gone. Raises CheckFailed when data would be lost, if it
     `keeps_data`.
     """
-    pulumi.release_stale_locks(stack)
-    end_orphaned_plugins()
-    before = parse_state(pulumi.export(stack), absent_hosts())
+    home, prefix = stack.home, stack.resource_prefix
+    home.release_stale_locks(stack.name)
+    end_orphaned_plugins(home.workspace.folder)
+    before = parse_state(home.state, absent_hosts(home), prefix)
     present = this_engine() if before.agent_engine else None
-    if reason := agent_elsewhere(stack, before.agent_engine, present, forgotten_hosts()):
+    if reason := agent_elsewhere(stack.name, before.agent_engine, present, forgotten_hosts(home)):
         raise Unreachable(reason)
-    state = _finish_pending(stack, before)
+    state = finish_pending(home, before, prefix)
     engines = open_engines(stack, state)
     for client in engines:
         for purpose in (VOLUME_READER, VOLUME_WRITER, PARAMETER_TRIAL):
-            owned_objects.remove_abandoned(client, purpose, stack)
-    certain = bool(before.pending) or backend_folder(backend_url()) is not None
+            owned_objects.remove_abandoned(client, purpose, stack.name)
+    certain = bool(before.pending) or home.workspace.backend_folder is not None
     remove_unknown(engines, stack, state, certain, keeps_data)
     return state
 
 
-def require_same_machines(stack: str, state: StackState, hosts: Mapping[str, HostSpec]) -> None:
+def require_same_machines(stack: Stack, state: StackState, hosts: Mapping[str, HostSpec]) -> None:
     """Raises CheckFailed when the spec gives the name of a host to another machine: nodes would run on both."""
     for name in sorted(state.engines.keys() & hosts.keys()):
         before, now = state.engines[name], hosts[name].docker
@@ -170,7 +173,7 @@ def require_same_machines(stack: str, state: StackState, hosts: Mapping[str, Hos
             )
 
 
-def open_engines(stack: str, state: StackState) -> list[docker.DockerClient]:
+def open_engines(stack: Stack, state: StackState) -> list[docker.DockerClient]:
     """A client of every Docker engine of a stack.
 
     While nothing runs, the state may lack engines, but the hosts of the spec keep the stack's data. The spec may have another
@@ -181,47 +184,48 @@ def open_engines(stack: str, state: StackState) -> list[docker.DockerClient]:
     addresses = dict(state.engines)
     if addresses or not state.running:
         with contextlib.suppress(InvalidInput):
-            hosts = read_spec(stack, settings(stack)).hosts
-            known = {name: host.docker for name, host in hosts.items() if name not in absent_hosts()}
+            hosts = stack.spec().hosts
+            known = {name: host.docker for name, host in hosts.items() if name not in absent_hosts(stack.home)}
             addresses = {name: known.get(name, address) for name, address in addresses.items()}
             addresses |= {} if state.running else known
     return [docker_client(address) for address in addresses.values() or (LOCAL_HOST,)]
 
 
-def _finish_pending(stack: str, state: StackState) -> StackState:
+def finish_pending(home: PulumiStack, state: StackState, prefix: str = "") -> StackState:
     """Let Pulumi read what exists after interrupted operations; returns the state after that."""
     if not state.pending:
         return state
     print(f"recover: an earlier run was interrupted ({', '.join(state.pending)}); reading what exists", flush=True)
-    refresh(stack, ["--clear-pending-creates", *state.options])
-    return parse_state(pulumi.export(stack), absent_hosts())
+    refresh(home, ["--clear-pending-creates", *state.options])
+    return parse_state(home.state, absent_hosts(home), prefix)
 
 
-def refresh(stack: str, options: Sequence[str]) -> None:
+def refresh(home: PulumiStack, options: Sequence[str]) -> None:
     """Run `pulumi refresh` on the user's terminal, without questions. Raises ToolkitError when it fails."""
     arguments = ["refresh", "--yes", "--skip-preview", "--non-interactive", "--suppress-outputs", *options]
-    code = pulumi.run_in_other_project(arguments) if other_project.is_meant() else pulumi.run_in_terminal(arguments, stack)
+    code = home.run_in_terminal(arguments)
     if code == ExitCode.INTERRUPTED:
         raise KeyboardInterrupt
     if code != ExitCode.OK:
         raise ToolkitError(
-            f"Pulumi could not read what exists of stack {stack}, for the reason above; solve that, then run the command again"
+            f"Pulumi could not read what exists of stack {home.name}, for the reason above; solve that, "
+            "then run the command again"
         )
 
 
-def labels_of(stack: str, owner: str | None = None) -> dict[str, list[str]]:
+def labels_of(stack: Stack, owner: str | None = None) -> dict[str, list[str]]:
     """Docker's filter for the objects of this stack in this backend, or of another `owner`."""
-    return {"label": [f"{LABEL_PREFIX}.stack={stack}", f"{LABEL_PREFIX}.owner={owner or owner_of(stack)}"]}
+    return {"label": [f"{LABEL_PREFIX}.stack={stack}", f"{LABEL_PREFIX}.owner={owner or stack.owner}"]}
 
 
-def volumes_of(clients: Iterable[docker.DockerClient], stack: str, owner: str | None = None) -> tuple[str, ...]:
+def volumes_of(clients: Iterable[docker.DockerClient], stack: Stack, owner: str | None = None) -> tuple[str, ...]:
     """Names of the stack's volumes on these engines."""
     wanted = labels_of(stack, owner)
     found = (volume for client in clients for volume in client.api.volumes(filters=wanted).get("Volumes") or ())
     return tuple(sorted({volume["Name"] for volume in found}))
 
 
-def _objects_of(client: docker.DockerClient, stack: str, owner: str | None) -> tuple[StackObject, ...]:
+def _objects_of(client: docker.DockerClient, stack: Stack, owner: str | None) -> tuple[StackObject, ...]:
     """Containers and networks of the stack.
 
     Without temporary replicas: they are never in the state, may hold a shard's only copy, and leave with the next `up`.
@@ -240,7 +244,7 @@ def _objects_of(client: docker.DockerClient, stack: str, owner: str | None) -> t
 
 def remove_unknown(
     engines: Iterable[docker.DockerClient],
-    stack: str,
+    stack: Stack,
     state: StackState,
     certain: bool,
     keeps_data: bool,
@@ -268,14 +272,14 @@ def remove_unknown(
         _remove(found[one], one)
 
 
-def _accepts_loss(stack: str) -> bool:
+def _accepts_loss(stack: Stack) -> bool:
     try:
-        return read_spec(stack, settings(stack)).change.accept_loss
-    except InvalidInput:
+        return stack.spec().change.accept_loss
+    except (InvalidInput, Unreachable):  # no spec, or a program's stack that never came up
         return False
 
 
-def _require_files(stack: str, nodes: Mapping[StackObject, docker.DockerClient]) -> None:
+def _require_files(stack: Stack, nodes: Mapping[StackObject, docker.DockerClient]) -> None:
     with ThreadPoolExecutor() as pool:
         losses = [f"{node.name} {loss}" for node, loss in zip(nodes, pool.map(_loss, nodes.values(), nodes), strict=True) if loss]
     if losses:

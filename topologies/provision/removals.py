@@ -8,8 +8,8 @@ from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import make_plan
 from topologies.security.acl_rules import user_names
 from topologies.spec.fields.stack import Spec
-from topologies.stack import pulumi
 from topologies.stack.inventory import Inventory
+from topologies.stack.stack import Stack
 
 YES_OPTIONS = frozenset({"--yes", "--yes=true", "-y"})
 
@@ -24,12 +24,12 @@ def removals(deployed: Inventory, spec: Spec) -> list[str]:
     return [f"{kind}: {', '.join(names)}" for kind, names in gone.items() if names]
 
 
-def may_go_on(stack: str, spec: Spec, options: Sequence[str]) -> bool:
+def may_go_on(stack: Stack, spec: Spec, options: Sequence[str]) -> bool:
     """False when the update would remove something, and the user at the terminal does not agree."""
     if YES_OPTIONS & {*options} or not (sys.stdin.isatty() and sys.stdout.isatty()):
         return True
     try:
-        lines = removals(pulumi.load_access(stack).inventory, spec)
+        lines = removals(stack.access().inventory, spec)
     except Unreachable:  # it is not up; any other reason stops the update, too
         return True
     if not lines:

@@ -1,6 +1,5 @@
 """Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
-import os
 import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
@@ -23,7 +22,7 @@ from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.migration.release import give_up, require_complete_source
 from topologies.provision.bring_up import finish, take_over_settings
-from topologies.provision.program_stacks import Created, created_by_program
+from topologies.provision.program_stacks import created_by_program
 from topologies.provision.recovery import (
     CREDENTIALS_TYPE,
     StackState,
@@ -35,9 +34,12 @@ from topologies.provision.recovery import (
 )
 from topologies.servers.node_connections import Fleet
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import kept, other_project, pulumi, stack_config
-from topologies.stack.lock import UPDATE, alone
-from topologies.stack.stack_tags import PulumiStack
+from topologies.stack import kept
+from topologies.stack.lock import UPDATE
+from topologies.stack.program_project import ProgramProject
+from topologies.stack.program_state import choose
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
 
 Data = Literal["keep", "delete"]
 NETWORK_TYPE = "docker:index/network:Network"
@@ -47,14 +49,14 @@ LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
 """Types of resources that exist in the state alone."""
 
 
-def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
+def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
     """Run `pulumi destroy` with `options` on the user's terminal; returns one of our exit codes.
 
     Raises Busy while another process changes the stack, UsageError when it cannot keep data that it is to keep.
     """
-    home = PulumiStack(stack)
-    with alone(stack, UPDATE):
-        if pulumi.exists(stack):
+    home = stack.home
+    with stack.locks.hold(UPDATE):
+        if home.exists():
             take_over_settings(stack, lambda line: print(f"down: {line}"))
             require_no_other_context(_declared_engines(stack))
             state = recover(stack, keeps_data=data == "keep")
@@ -62,74 +64,76 @@ def take_down(stack: str, data: Data, options: Sequence[str] = ()) -> int:
             if not state.engines:
                 use_no_certificates()
             before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
-            require_complete_source(stack)
+            require_complete_source(stack.name)
             if data == "keep":
                 _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
                 kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
-            code = pulumi.run_in_terminal(["destroy", "--yes", *options], stack)
-            if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.export(stack), engines, {stack: None}):
+            code = home.run_in_terminal(["destroy", "--yes", *options])
+            if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, {stack: None}):
                 code = ExitCode.OK
-            if finish(code, "down", stack) != ExitCode.OK or PREVIEW_ONLY in options:
+            if finish(code, "down", stack.name) != ExitCode.OK or PREVIEW_ONLY in options:
                 return code
             if data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
                 print(f"down: deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
         else:
-            _require_known(stack)
+            stack.require_declared()
             if data == "delete":
-                require_complete_source(stack)
+                require_complete_source(stack.name)
             print(f"down: the backend has no stack {stack}")
             # A stack that was removed from the backend alone has left its containers and network.
             engines = open_engines(stack, StackState())
             remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
-        _handle_volumes(engines, home, stack, data, f"redis-topologies down --stack {stack} --data delete")
+        _handle_volumes(engines, stack, data, f"redis-topologies down --stack {stack} --data delete")
     return ExitCode.OK
 
 
-def _declared_engines(stack: str) -> list[str]:
+def _declared_engines(stack: Stack) -> list[str]:
     try:
-        hosts = stack_config.read_spec(stack, stack_config.settings(stack)).hosts
+        hosts = stack.spec().hosts
     except InvalidInput:  # a stack goes down without its spec, too
         hosts = {}
     return [host.docker for host in hosts.values()] or [LOCAL_HOST]
 
 
-def take_down_other_program(data: Data, options: Sequence[str] = ()) -> int:
-    """The same for everything that the Pulumi program of another project has made."""
-    state = pulumi.state_of_program()
-    home = PulumiStack(os.environ.get(other_project.PULUMI_STACK))
-    created = created_by_program(home, state)
+def take_down_program(project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None) -> int:
+    """The same for everything that a user's own program has made. Raises UsageError when `name` is not all of that."""
+    home = project.home
+    created = created_by_program(home, home.export())
+    if name is not None and [choose(name, {stack: {} for stack in created.owners})] != [*created.owners]:
+        raise UsageError(
+            f"this removes everything that the Pulumi program declares, so leave --stack {name} out; to remove one stack, "
+            "change the program and run `pulumi up`"
+        )
+    owners: dict[Stack, str] = {project.by_full_name(stack): owner for stack, owner in created.owners.items()}
     with ExitStack() as locks:
-        for stack in created.owners:
-            locks.enter_context(alone(stack, UPDATE))
-        return _destroy_program(home, created, data, options)
+        for stack in owners:
+            locks.enter_context(stack.locks.hold(UPDATE))
+        return _destroy_program(project, owners, created.engines, data, options)
 
 
-def _destroy_program(home: PulumiStack, created: Created, data: Data, options: Sequence[str]) -> int:
-    require_no_other_context(created.engines)
-    engines = [docker_client(address) for address in created.engines]
-    for stack in created.owners:
-        require_complete_source(stack)
+def _destroy_program(
+    project: ProgramProject, owners: Mapping[Stack, str], addresses: Sequence[str], data: Data, options: Sequence[str]
+) -> int:
+    home = project.home
+    delete = shlex.join((PROGRAM, "down", "--data", "delete", "--project", str(project.folder), "--pulumi-stack", str(home.name)))
+    require_no_other_context(addresses)
+    engines = [docker_client(address) for address in addresses]
+    for stack in owners:
+        require_complete_source(stack.name)
         if data == "keep":
-            _require_files(stack, _delete_command())
+            _require_files(stack, delete)
     if data == "keep":
         kept.keep(home)
-    code = pulumi.run_in_other_project(["destroy", "--yes", *options])
-    if code == ExitCode.BROKEN and _is_down_but_for_networks(pulumi.state_of_program(), engines, created.owners):
+    code = home.run_in_terminal(["destroy", "--yes", *options])
+    if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, owners):
         code = ExitCode.OK
     if code != ExitCode.OK or PREVIEW_ONLY in options:
         return code
-    for stack, owner in created.owners.items():
-        _handle_volumes(engines, home, stack, data, _delete_command(), owner)
-    if data == "delete" and not created.owners:
+    for stack, owner in owners.items():
+        _handle_volumes(engines, stack, data, delete, owner)
+    if data == "delete" and not owners:
         print("down: no data volume of this program was found")
     return code
-
-
-def _delete_command() -> str:
-    """The command that deletes the data of the same program and Pulumi stack."""
-    named = {"--project": os.environ.get(other_project.PROJECT), "--pulumi-stack": os.environ.get(other_project.PULUMI_STACK)}
-    options = (word for option, value in named.items() if value for word in (option, value))
-    return shlex.join((PROGRAM, "down", "--data", "delete", *options))
 
 
 def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
@@ -140,7 +144,7 @@ def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
 
 
 def _is_down_but_for_networks(
-    exported: Mapping[str, Any], engines: Sequence[docker.DockerClient], owners: Mapping[str, str | None]
+    exported: Mapping[str, Any], engines: Sequence[docker.DockerClient], owners: Mapping[Stack, str | None]
 ) -> bool:
     """Whether a `pulumi destroy` that failed has left only networks of these stacks that Docker refuses to remove; says why.
 
@@ -175,13 +179,13 @@ def _end_migration(stack: str) -> None:
         print(f"down: {error}")
 
 
-def _require_files(stack: str, give_up: str) -> None:
+def _require_files(stack: Stack, give_up: str) -> None:
     """Raises UsageError when data would be gone with the nodes, because no volume that stays has it.
 
     The command `give_up` accepts that.
     """
     try:
-        access = pulumi.load_access(stack)
+        access = stack.access()
     except (Unreachable, UsageError):  # its first `up` did not end
         return
     if accepts_loss(access.inventory):
@@ -222,14 +226,8 @@ def _hidden_in_silence(containers: Containers, observation: Observation) -> str:
     )
 
 
-def _require_known(stack: str) -> None:
-    known = stack_config.possible_stacks()
-    if stack not in known:
-        raise InvalidInput(f"there is no stack {stack}; use one of: {', '.join(known) or 'none yet'}")
-
-
 def _handle_volumes(
-    engines: Sequence[docker.DockerClient], home: PulumiStack, stack: str, data: Data, delete: str, owner: str | None = None
+    engines: Sequence[docker.DockerClient], stack: Stack, data: Data, delete: str, owner: str | None = None
 ) -> None:
     """Delete the stack's volumes, or say which ones stay, and that the command `delete` removes them.
 
@@ -251,5 +249,5 @@ def _handle_volumes(
     if names:
         print(f"down: deleted the volumes {', '.join(names)}")
     if data == "delete":
-        kept.forget(home, stack)
-    _end_migration(stack)
+        kept.forget(stack.home, stack.name)
+    _end_migration(stack.name)

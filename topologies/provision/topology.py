@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from operator import ne
+from pathlib import Path
 from typing import Any
 
 import pulumi
@@ -39,8 +40,8 @@ from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.servers.tls_handshake import fingerprint
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
-from topologies.stack.other_project import COMPONENT_TYPE
-from topologies.stack.stack_config import note_base
+from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.stack_config import StackConfig
 
 KEPT_FRAMES = 8
 """Pulumi's own for a resource, and the line that declares it."""
@@ -323,7 +324,9 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
         pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),
     )
     if (settings := args.settings) and not pulumi.runtime.is_dry_run():
-        credentials.id.apply(lambda _id: note_base(plan.stack, settings.values))  # the state has them from here on
+        credentials.id.apply(
+            lambda _id: StackConfig(plan.stack, Path.cwd()).note_base(settings.values)
+        )  # the state has them from here on
     return credentials
 
 

@@ -4,7 +4,6 @@ The phase is written into the stack's configuration before it takes effect. So w
 there: with this command, or with any `pulumi up` for the phase that was interrupted.
 """
 
-import json
 import time
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
@@ -15,34 +14,17 @@ from topologies.hosts.update_stack import update_stack
 from topologies.progress import Report
 from topologies.rotation.progress import deadlines
 from topologies.security.ca_folder import CA_KEY, ca_folder
-from topologies.security.rotation_phases import Rotation, Rotations, config_key, parse
+from topologies.security.rotation_phases import Rotation, Rotations
 from topologies.servers.tls_handshake import PEM_END
 from topologies.spec.fields.stack import Spec
-from topologies.stack import pulumi
 from topologies.stack.inventory import Inventory, Login
-from topologies.stack.lock import ROTATION, UPDATE, alone, require_no_rival, require_none
-from topologies.stack.stack_config import PROJECT
+from topologies.stack.lock import ROTATION, UPDATE
+from topologies.stack.stack import Stack
 
 POLL_SECONDS = 1.0
 
 Begin = Callable[[Rotations, Inventory], Rotations]
 """Adds new rotations to those in the configuration. Pure."""
-
-
-def read(stack: str) -> Rotations:
-    """The rotations in the configuration of a stack."""
-    values = json.loads(pulumi.query(["config", "--json"], stack))
-    return parse(values.get(_key(stack), {}).get("value"), stack)
-
-
-def _write(stack: str, rotations: Rotations) -> None:
-    """Keep them there; there is no secret in them."""
-    text = rotations.model_dump_json(exclude_defaults=True)
-    pulumi.query(["config", "set", "--plaintext", _key(stack), text], stack)
-
-
-def _key(stack: str) -> str:
-    return f"{PROJECT}:{config_key(stack)}"
 
 
 def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
@@ -115,23 +97,23 @@ def all_of(begins: Iterable[Begin]) -> Begin:
     return begin
 
 
-def rotate(stack: str, begin: Begin, report: Report, wait: bool = True) -> Rotations:
+def rotate(stack: Stack, begin: Begin, report: Report, wait: bool = True) -> Rotations:
     """Begin rotations and carry them out; returns them, unfinished only if not to `wait` for the end of a grace period.
 
     Each step is reported when it has taken effect. A rotation that was interrupted is continued. Raises Busy while another one
     runs or an update cannot, and whatever `pulumi up` raises; the same call then continues.
     """
-    with alone(stack, ROTATION):
-        require_none(stack, UPDATE)  # before the configuration changes: the next `up` would begin the rotation unannounced
-        require_no_rival(stack, UPDATE)
-        rotations = read(stack)
-        begun = begin(rotations, pulumi.load_access(stack).inventory)
+    with stack.locks.hold(ROTATION):
+        stack.locks.require_none(UPDATE)  # before the configuration changes: the next `up` would begin the rotation unannounced
+        stack.locks.require_no_rival(UPDATE)
+        rotations = stack.rotations()
+        begun = begin(rotations, stack.access().inventory)
         if begun != rotations:
-            _write(stack, begun)
+            stack.store_rotations(begun)
         return _continue(stack, rotations, begun, report, wait)
 
 
-def _continue(stack: str, before: Rotations, rotations: Rotations, report: Report, wait: bool) -> Rotations:
+def _continue(stack: Stack, before: Rotations, rotations: Rotations, report: Report, wait: bool) -> Rotations:
     """Carry out the phase in the configuration, then each following one as soon as it is due."""
     told: set[str] = set()
     is_carried_out = rotations.waiting and _is_same_phase(before, rotations)
@@ -146,7 +128,7 @@ def _continue(stack: str, before: Rotations, rotations: Rotations, report: Repor
                 report(deadline)
         following = rotations.advanced(now)
         if following != rotations:
-            _write(stack, following)
+            stack.store_rotations(following)
             is_carried_out = _is_same_phase(rotations, following)
             before, rotations = rotations, following
         elif rotations.unfinished and wait:
@@ -161,10 +143,10 @@ def _is_same_phase(one: Rotations, other: Rotations) -> bool:
     return (one.for_passwords, one.for_certificates) == (other.for_passwords, other.for_certificates)
 
 
-def _carry_out(stack: str, rotations: Rotations) -> None:
+def _carry_out(stack: Stack, rotations: Rotations) -> None:
     """Update the stack; raises CheckFailed when its outputs do not show the phase afterwards."""
-    update_stack(pulumi.load_access(stack).inventory)
-    logins = pulumi.load_access(stack).inventory.logins
+    update_stack(stack)
+    logins = stack.access().inventory.logins
     if behind := [user for user, one in rotations.passwords.items() if user in logins and _is_behind(logins[user], one)]:
         raise CheckFailed(
             f"`pulumi up` of stack {stack} succeeded, but did not change the passwords of {', '.join(behind)} as the rotation "

@@ -19,7 +19,6 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from topologies.errors import InvalidInput
-from topologies.paths import IS_CHECKOUT, PROJECT_FOLDER
 from topologies.security.certificate_authority import Authority, has_signed, issue
 from topologies.spec.fields.stack import Spec
 
@@ -39,11 +38,11 @@ class CaFolder:
     issued: Mapping[str, str] = field(default_factory=dict, repr=False)
 
 
-def ca_folder(spec: Spec) -> Path | None:
-    """Where `tls.ca` is on this machine, relative to the project's folder; None without."""
+def ca_folder(spec: Spec, base: Path = Path()) -> Path | None:
+    """Where `tls.ca` is on this machine, relative to `base`; None without."""
     if not (spec.tls.is_on and spec.tls.ca):
         return None
-    return (PROJECT_FOLDER if IS_CHECKOUT else Path().resolve()) / Path(spec.tls.ca).expanduser()
+    return base.resolve() / Path(spec.tls.ca).expanduser()
 
 
 def read_ca_folder(folder: Path, reached_as: Mapping[str, Sequence[str]], now: datetime | None = None) -> CaFolder:

@@ -115,7 +115,7 @@ def parse(text: str | None, stack: str) -> Rotations:
         reason = error.errors()[0]["msg"]
         raise InvalidInput(
             f"the setting {config_key(stack)} is damaged ({reason}); remove it with "
-            f"`pulumi config rm {config_key(stack)} --stack {stack}`: everything that is valid now stays valid"
+            f"`redis-topologies pulumi config rm {config_key(stack)} --stack {stack}`: everything that is valid now stays valid"
         ) from None
 
 

@@ -2,6 +2,7 @@
 
 import codecs
 import copy
+import os
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -32,12 +33,12 @@ class Loaded:
     findings: SpecFindings
 
 
-def load_spec(path: Path, overrides: Mapping[str, str] | None = None) -> Spec:
+def load_spec(path: Path, overrides: Mapping[str, str] | None = None, base: Path | None = None) -> Spec:
     """The spec in a file, with single fields overridden (`persistence.aof.fsync` -> `always`).
 
-    Raises InvalidInput that lists every problem at once.
+    A relative `backup.ca` is looked for in `base` first. Raises InvalidInput that lists every problem at once.
     """
-    loaded = parse_spec(read_text(path), overrides, source=str(path))
+    loaded = parse_spec(read_text(path), overrides, source=str(path), base=base)
     loaded.findings.raise_if_invalid(str(path))
     if loaded.spec is None:
         raise InvalidInput(f"{path} is not a valid spec")
@@ -45,7 +46,12 @@ def load_spec(path: Path, overrides: Mapping[str, str] | None = None) -> Spec:
 
 
 def parse_spec(
-    text: str, overrides: Mapping[str, str] | None = None, *, source: str = "the spec", stack: str = ANY_STACK
+    text: str,
+    overrides: Mapping[str, str] | None = None,
+    *,
+    source: str = "the spec",
+    stack: str = ANY_STACK,
+    base: Path | None = None,
 ) -> Loaded:
     """Read a spec from text; one wrong field does not hide the problems of others. Raises InvalidInput when it is not YAML."""
     document = read_yaml(text, source)
@@ -56,12 +62,17 @@ def parse_spec(
         raise InvalidInput(f"{source} holds {kind} where a mapping is needed; write for example topology: cluster")
     document.data = standard_spelling(document.data)
     apply_overrides(document, overrides or {})
+    backup = document.data.get("backup")
+    if base and isinstance(backup, dict) and os.path.isfile(found := base / str(backup.get("ca"))):  # noqa: PTH113 - any text
+        backup["ca"] = str(found)
     return _checked(document, stack)
 
 
-def spec_from_data(data: Mapping[str, Any], source: str, stack: str) -> Spec:
+def spec_from_data(data: Mapping[str, Any], source: str, stack: str, overrides: Mapping[str, str] | None = None) -> Spec:
     """The spec that a program declares as plain data; raises InvalidInput that lists every problem at once."""
-    loaded = _checked(YamlDocument(standard_spelling(data)), stack)
+    document = YamlDocument(standard_spelling(data))
+    apply_overrides(document, overrides or {})
+    loaded = _checked(document, stack)
     loaded.findings.raise_if_invalid(source)
     if loaded.spec is None:
         raise InvalidInput(f"{source} is not a valid spec")

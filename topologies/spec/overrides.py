@@ -1,4 +1,4 @@
-"""Single fields of a spec that are set elsewhere, for example by `pulumi config set persistence.aof.fsync always`."""
+"""Single fields of a spec that are set elsewhere, by `up --set persistence.aof.fsync=always` or `pulumi config set`."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -18,6 +18,12 @@ def apply_overrides(document: YamlDocument, overrides: Mapping[str, str]) -> Non
     """Put overrides (field path -> YAML) into the data of a spec; adds to its problems what is wrong with them."""
     for name in sorted(overrides, key=lambda name: (name.count("."), name)):  # a section before its fields
         document.problems += _apply(document, name, overrides[name])
+
+
+def describe_overrides(stack: str, overrides: Mapping[str, str]) -> str:
+    """A reminder that editing these fields in the spec changes nothing."""
+    listed_values = ", ".join(f"{path}={value}" for path, value in sorted(overrides.items()))
+    return f"set over the spec: {listed_values}; to end that: redis-topologies up --stack {stack} --unset {min(overrides)}"
 
 
 def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding]:

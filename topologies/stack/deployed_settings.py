@@ -1,20 +1,23 @@
 """Keeps the settings of every clone in step with those that the stack was deployed with.
 
 The state has the deployed settings, and each clone's configuration file notes which ones it saw last: its base. What differs
+from topologies.stack.stack_config import GENERATED
+from topologies.stack.stack_config import StackConfig
+from collections.abc import Callable
 from the base in the file is an edit. What differs from it in the state was deployed from elsewhere, and the file has to take it
 over, or the next update would undo it.
 """
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
-from topologies.stack import kept, stack_config
-from topologies.stack.stack_config import PROJECT, SPEC_KEY
-from topologies.stack.stack_tags import PulumiStack
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack import kept
+from topologies.stack.stack_config import GENERATED, PROJECT, SPEC_KEY, StackConfig
 
 SECRET = "[secret]"  # noqa: S105 - stands for the value of an encrypted setting
 HISTORY_ENTRIES = 200
@@ -25,7 +28,7 @@ Changes = dict[str, str | None]
 
 
 class Deployed(BaseModel, frozen=True):
-    """The settings of an update, and the `stack_config.file_id` of the file that they came from; empty when unknown."""
+    """The settings of an update, and the `StackConfig.file_id` of the file that they came from; empty when unknown."""
 
     values: dict[str, str]
     file: str = ""
@@ -37,26 +40,26 @@ def missed_changes(base: Settings, local: Settings, deployed: Settings) -> Chang
     return {name: deployed.get(name) for name in names if local.get(name) == base.get(name) != deployed.get(name)}
 
 
-def base_of(stack: str, deployed: Deployed) -> Settings:
+def base_of(config: StackConfig, deployed: Deployed) -> Settings:
     """The deployed settings that this clone saw last."""
-    if (noted := stack_config.noted_base(stack)) is not None:
+    if (noted := config.noted_base()) is not None:
         return noted
     # A program that rewrites the file drops the note. Earlier releases wrote none, and their files all name a spec.
-    local, own_id = stack_config.settings(stack), stack_config.file_id(stack)
+    local, own_id = config.settings(), config.file_id()
     if own_id and (own_id == deployed.file if deployed.file else SPEC_KEY in local):
         return deployed.values
-    return dict(stack_config.template_settings(stack).items() & local.items())
+    return dict(config.template_settings().items() & local.items())
 
 
-def refusal(stack: str, local: Settings, deployed: Deployed | None) -> str | None:
+def refusal(config: StackConfig, local: Settings, deployed: Deployed | None) -> str | None:
     """Why an update with the `local` settings must not run; None when it may."""
-    changes = missed_changes(base_of(stack, deployed), local, deployed.values) if deployed else {}
+    changes = missed_changes(base_of(config, deployed), local, deployed.values) if deployed else {}
     if not changes:
         return None
     return (
-        f"stack {stack} was deployed with settings that {stack_config.GENERATED}/{stack_config.file_name(stack)} lacks "
+        f"stack {config.stack} was deployed with settings that {GENERATED}/{config.file.name} lacks "
         f"({'; '.join(describe(changes))}), and this update would undo them; "
-        f"`redis-topologies up --stack {stack}` takes them over"
+        f"`redis-topologies up --stack {config.stack}` takes them over"
     )
 
 
@@ -78,25 +81,26 @@ def of_record(home: PulumiStack, record: kept.Kept | None) -> Deployed | None:
     return of_credentials(home, {"settings": record.settings}) if record else None
 
 
-def take_over(stack: str) -> Changes:
-    """Write what was deployed from elsewhere into this clone's configuration; returns that.
+def take_over(config: StackConfig, home: PulumiStack, check: Callable[[Deployed], None] | None = None) -> Changes:
+    """Write what was deployed from elsewhere into this clone's configuration; returns that. `check` may refuse it first.
 
     Raises NoStack, and InvalidInput when an encrypted setting is missing.
     """
-    home = PulumiStack(stack)
-    exported = json.loads(home.run("stack", "export"))
-    deployed = _deployed(home, stack, exported)
+    exported = home.export()
+    deployed = _deployed(home, config.stack, exported)
     if deployed is None:
         return {}
-    stack_config.create(stack, needs_spec=False)
-    base = base_of(stack, deployed)
-    stack_config.note_base(stack, base)
-    stack_config.keep_key_service(stack, exported)
+    if check:
+        check(deployed)
+    config.create()
+    base = base_of(config, deployed)
+    config.note_base(base)
+    config.keep_key_service(exported)
     if base == deployed.values:
         return {}
     changes = missed_changes(base, _values(json.loads(home.run("config", "--json"))), deployed.values)
-    _apply(home, stack, changes)
-    stack_config.note_base(stack, deployed.values)
+    _apply(home, config.stack, changes)
+    config.note_base(deployed.values)
     return changes
 
 
@@ -119,9 +123,6 @@ def _values(config: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
 
 def _apply(home: PulumiStack, stack: str, changes: Changes) -> None:
     if secrets := [name for name, value in changes.items() if value == SECRET]:
-        commands = "; ".join(f"pulumi config set --secret {name} --stack {stack}" for name in secrets)
+        commands = "; ".join(f"redis-topologies pulumi config set --secret {name} --stack {stack}" for name in secrets)
         raise InvalidInput(f"stack {stack} was deployed with encrypted settings that this clone lacks; set them: {commands}")
-    if values := [f"--plaintext={PROJECT}:{name}={value}" for name, value in changes.items() if value is not None]:
-        home.run("config", "set-all", *values)
-    if removed := [f"{PROJECT}:{name}" for name, value in changes.items() if value is None]:
-        home.run("config", "rm-all", *removed)
+    home.configure({f"{PROJECT}:{name}": value for name, value in changes.items()})

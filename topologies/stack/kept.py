@@ -18,10 +18,11 @@ import yaml
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
+from topologies.pulumi_cli.failures import NoStack
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.pulumi_cli.stack_tags import read_texts, tag_name, write_text
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.pulumi import NoStack
 from topologies.stack.stack_config import PROJECT, secrets_provider_settings
-from topologies.stack.stack_tags import PulumiStack, read_texts, tag_name, write_text
 
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"
 CERTIFICATES_TYPE = "pulumi-python:dynamic/redis:Certificates"
@@ -73,7 +74,7 @@ def records_in_state(exported: Mapping[str, Any]) -> Iterator[tuple[Kept, bool]]
 
 def types_in_state(home: PulumiStack, stack: str) -> frozenset[str]:
     """The types of the resources that a stack has in the state."""
-    resources = (json.loads(home.run("stack", "export")).get("deployment") or {}).get("resources") or ()
+    resources = (home.export().get("deployment") or {}).get("resources") or ()
     parents = {resource["parent"] for resource in resources if _stack_of(resource) == stack}
     return frozenset(resource["type"] for resource in resources if resource.get("parent") in parents)
 
@@ -86,7 +87,7 @@ def _stack_of(resource: Mapping[str, Any]) -> str | None:
 
 def keep(home: PulumiStack, only: str | None = None) -> None:
     """Write the records of the stacks that are about to be destroyed, or `only` of one."""
-    for record, keeps_data in records_in_state(json.loads(home.run("stack", "export"))):
+    for record, keeps_data in records_in_state(home.export()):
         if only in (None, record.stack):
             _write(home, record.stack, _packed(record) if keeps_data else "")
 
@@ -120,7 +121,7 @@ def decrypt(home: PulumiStack, record: Kept) -> dict[str, Any]:
 
 def removal_command(stack: str) -> str:
     """The Pulumi command that gives a record up."""
-    return f"pulumi stack tag rm {tag_name(_key(stack))}"
+    return f"redis-topologies pulumi stack tag rm {tag_name(_key(stack))}"
 
 
 def _key(stack: str) -> str:
@@ -143,5 +144,5 @@ def _unpacked(key: str, text: str) -> Kept:
     except (ValueError, zlib.error):
         raise InvalidInput(
             f"the tag {tag_name(key)} of this Pulumi stack is damaged; it had the passwords of kept data. To go on with new "
-            f"passwords, remove it: pulumi stack tag rm {tag_name(key)}"
+            f"passwords, remove it: redis-topologies pulumi stack tag rm {tag_name(key)}"
         ) from None

@@ -1,4 +1,4 @@
-"""Which operations on a stack exclude each other, and the one function that takes their locks.
+"""Which operations on a stack exclude each other, and the locks that enforce it.
 
 These are file locks of one machine. The kernel releases them when the process ends, however it ends.
 """
@@ -6,14 +6,15 @@ These are file locks of one machine. The kernel releases them when the process e
 import fcntl
 import hashlib
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 from topologies.errors import Busy
-from topologies.stack.other_project import project_folder
-from topologies.stack.ownership import backend_folder, backend_url, pulumi_home, without_login
-from topologies.stack.pulumi_processes import locks_of, require_dead
+from topologies.paths import state_folder
+from topologies.progress import Report
+from topologies.pulumi_cli.backend import pulumi_home
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 
 UPDATE = "update"
 """Whatever changes a stack through Pulumi: `up`, `down`, each phase of a rotation."""
@@ -48,119 +49,115 @@ OWN_DRILL = "REDIS_TOPOLOGIES_OWN_DRILL"
 LOCKS = "redis-topologies-locks"
 
 
-def lock_folder() -> Path:
-    """One folder for each backend, so that all clones and projects that use it share the locks."""
-    project = project_folder()
-    url = backend_url(project)
-    if backend := backend_folder(url, project):
-        return backend / ".pulumi" / LOCKS
-    return pulumi_home() / LOCKS / hashlib.sha256(without_login(url).rstrip("/").encode()).hexdigest()[:12]
+class Locks:
+    """The locks of the stack `name`, which Pulumi's stack `home` holds. A throwaway stack has no home."""
 
+    def __init__(self, name: str, home: PulumiStack | None = None) -> None:
+        self._name = name
+        self._home = home
+        self._is_in_own_drill = os.environ.get(OWN_DRILL) == name
 
-@contextmanager
-def alone(stack: str, task: str, waiting: Callable[[str], None] | None = None, within: str | None = None) -> Iterator[None]:
-    """Hold the lock for `task` of a stack. Raises Busy while the same task runs, or one that it `EXCLUDES`.
+    @property
+    def folder(self) -> Path:
+        """One folder for each backend, so that all clones and projects that use it share the locks."""
+        if self._home is None:
+            return state_folder() / LOCKS
+        if backend := self._home.workspace.backend_folder:
+            return backend / ".pulumi" / LOCKS
+        url = self._home.workspace.backend_name.rstrip("/")
+        return pulumi_home() / LOCKS / hashlib.sha256(url.encode()).hexdigest()[:12]
 
-    With `waiting`, calls that with a message and waits for the lock. `within` is an operation that this one is a part of.
-    """
-    with ExitStack() as held:
-        while True:
-            with _entrance(stack):
-                running = _running(stack, (task, *_rivals(stack, task, within)))
-                if running is None:
-                    held.enter_context(_file_lock(stack, task))
-                    break
-            if waiting is None:
-                raise _busy(stack, running)
-            waiting(f"{_is_running(stack, running)}: waiting until it has ended")
-            with suppress(FileNotFoundError), _path(stack, running).open() as file:
-                fcntl.flock(file, fcntl.LOCK_SH)
-        _require_no_pulumi(stack, task, within)
-        if task == DRILL:
-            held.enter_context(_as_own_drill(stack))
-        yield
+    @contextmanager
+    def hold(self, task: str, waiting: Report | None = None, within: str | None = None) -> Iterator[None]:
+        """Hold the lock for `task`. Raises Busy while the same task runs, or one that it `EXCLUDES`.
 
+        With `waiting`, calls that with a message and waits for the lock. `within` is an operation that this one is a part of.
+        """
+        with ExitStack() as held:
+            while True:
+                with self._entrance():
+                    running = self._running((task, *self._rivals(task, within)))
+                    if running is None:
+                        held.enter_context(_file_lock(self._path(task)))
+                        break
+                if waiting is None:
+                    raise self._busy(running)
+                waiting(f"{self._is_running(running)}: waiting until it has ended")
+                with suppress(FileNotFoundError), self._path(running).open() as file:
+                    fcntl.flock(file, fcntl.LOCK_SH)
+            self._require_no_pulumi(task, within)
+            if task == DRILL:
+                held.enter_context(self._as_own_drill())
+            if self._home:
+                self._home.forget()  # the previous holder may have changed the stack
+            yield
 
-def require_no_rival(stack: str, task: str) -> None:
-    """Raises Busy while something runs that `task` excludes; takes no lock.
+    def require_no_rival(self, task: str) -> None:
+        """Raises Busy while something runs that `task` excludes; takes no lock.
 
-    For a refusal before long preparations, and for the Pulumi program, which also runs under a plain `pulumi up`.
-    """
-    require_none(stack, *_rivals(stack, task))
-    _require_no_pulumi(stack, task)
+        For a refusal before long preparations, and for the Pulumi program, which also runs under a plain `pulumi up`.
+        """
+        self.require_none(*self._rivals(task))
+        self._require_no_pulumi(task)
 
+    def require_none(self, *tasks: str) -> None:
+        """Raises Busy while a process of this machine has the lock for one of `tasks`."""
+        with self._entrance():
+            if running := self._running(tasks):
+                raise self._busy(running)
 
-def require_none(stack: str, *tasks: str) -> None:
-    """Raises Busy while a process of this machine has the lock for one of `tasks`."""
-    with _entrance(stack):
-        if running := _running(stack, tasks):
-            raise _busy(stack, running)
+    def _rivals(self, task: str, within: str | None = None) -> tuple[str, ...]:
+        own = (within, DRILL if self._is_in_own_drill else None)
+        return tuple(rival for rival in EXCLUDES[task] if rival not in own)
 
+    def _require_no_pulumi(self, task: str, within: str | None = None) -> None:
+        """A plain `pulumi up` holds only Pulumi's own lock, and so does an update whose command was killed."""
+        if self._home and UPDATE in self._rivals(task, within):
+            self._home.require_no_update(self._name)
 
-def _rivals(stack: str, task: str, within: str | None = None) -> tuple[str, ...]:
-    own = (within, DRILL if os.environ.get(OWN_DRILL) == stack else None)
-    return tuple(rival for rival in EXCLUDES[task] if rival not in own)
+    def _is_running(self, task: str) -> str:
+        return f"another {task} of stack {self._name} is running on this machine"
 
+    def _busy(self, task: str) -> Busy:
+        return Busy(f"{self._is_running(task)}; wait until it has ended, then try again")
 
-def _require_no_pulumi(stack: str, task: str, within: str | None = None) -> None:
-    """A plain `pulumi up` holds only Pulumi's own lock, and so does an update whose command was killed."""
-    if UPDATE in _rivals(stack, task, within):
-        require_dead(stack, locks_of(stack))
-
-
-def _is_running(stack: str, task: str) -> str:
-    return f"another {task} of stack {stack} is running on this machine"
-
-
-def _busy(stack: str, task: str) -> Busy:
-    return Busy(f"{_is_running(stack, task)}; wait until it has ended, then try again")
-
-
-@contextmanager
-def _as_own_drill(stack: str) -> Iterator[None]:
-    outer = os.environ.get(OWN_DRILL)
-    os.environ[OWN_DRILL] = stack
-    try:
-        yield
-    finally:
-        if outer is None:
-            del os.environ[OWN_DRILL]
-        else:
-            os.environ[OWN_DRILL] = outer
-
-
-# ---- lock files -------------------------------------------------------------------------------------------------------------
-
-
-def _path(stack: str, name: str) -> Path:
-    return lock_folder() / f"{stack}.{name}.lock"
-
-
-@contextmanager
-def _entrance(stack: str) -> Iterator[None]:
-    """Makes looking at the locks and taking one a single step: of two rivals that start together, exactly one runs."""
-    lock_folder().mkdir(mode=0o700, parents=True, exist_ok=True)
-    with _file_lock(stack, "entrance"):
-        yield
-
-
-def _running(stack: str, tasks: tuple[str, ...]) -> str | None:
-    """The first of `tasks` whose lock is held."""
-    for task in tasks:
+    @contextmanager
+    def _as_own_drill(self) -> Iterator[None]:
+        """Let this process, and the commands and Pulumi programs that it starts for the stack, pass the drill's lock."""
+        variables = self._home.variables if self._home else {}
+        self._is_in_own_drill, variables[OWN_DRILL] = True, self._name
         try:
-            with _path(stack, task).open() as file:
-                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except FileNotFoundError:
-            continue
-        except BlockingIOError:
-            return task
-    return None
+            yield
+        finally:
+            self._is_in_own_drill = False
+            del variables[OWN_DRILL]
+
+    def _path(self, task: str) -> Path:
+        return self.folder / f"{self._name}.{task}.lock"
+
+    @contextmanager
+    def _entrance(self) -> Iterator[None]:
+        """Makes looking at the locks and taking one a single step: of two rivals that start together, exactly one runs."""
+        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with _file_lock(self._path("entrance")):
+            yield
+
+    def _running(self, tasks: tuple[str, ...]) -> str | None:
+        """The first of `tasks` whose lock is held."""
+        for task in tasks:
+            try:
+                with self._path(task).open() as file:
+                    fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except FileNotFoundError:
+                continue
+            except BlockingIOError:
+                return task
+        return None
 
 
 @contextmanager
-def _file_lock(stack: str, name: str) -> Iterator[None]:
+def _file_lock(path: Path) -> Iterator[None]:
     """Wait for a lock file and hold it; it is removed afterwards."""
-    path = _path(stack, name)
     while True:
         with path.open("a") as file:
             fcntl.flock(file, fcntl.LOCK_EX)

@@ -10,16 +10,13 @@ import json
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cache
-from pathlib import Path
 from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.paths import PROJECT_FOLDER
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.kept import read_record
-from topologies.stack.ownership import backend_folder, backend_url, owner_id
-from topologies.stack.stack_config import OWNER_KEY, PROJECT, settings
-from topologies.stack.stack_tags import PulumiStack
+from topologies.stack.ownership import owner_id
+from topologies.stack.stack_config import PROJECT
 
 LABELLED_TYPES = ("docker:index/container:Container", "docker:index/network:Network")
 """Not volumes: one that was adopted keeps the label of its former owner."""
@@ -29,36 +26,31 @@ NO_TAGS = "does not support stack tags"
 
 @dataclass(frozen=True)
 class OwnerRecord:
-    """Where the id of `stack` is kept: with a Pulumi stack of the project in `folder`."""
+    """Where the id of `stack` is kept: with the Pulumi stack `home`."""
 
     stack: str
-    pulumi_stack: str
-    folder: Path
+    home: PulumiStack
 
     @property
     def tag(self) -> str:
         """The name of a tag has at most 40 characters."""
         return f"{PROJECT}-owner:{hashlib.sha256(self.stack.encode()).hexdigest()[:12]}"
 
-    @property
-    def _home(self) -> PulumiStack:
-        return PulumiStack(self.pulumi_stack, self.folder)
-
     def read(self) -> str | None:
         """The id in the tag. A stack of an earlier release has it in its state, or while it is down in what it has kept."""
         tags = self._tags()
-        owner = tags.get(self.tag) or owner_in_state(json.loads(self._home.run("stack", "export")), self.stack)
-        if owner is None and tags and (kept := read_record(self._home, self.stack)):
+        owner = tags.get(self.tag) or owner_in_state(self.home.export(), self.stack)
+        if owner is None and tags and (kept := read_record(self.home, self.stack)):
             return kept.owner
         return owner
 
     def write(self, owner: str) -> None:
         if self._tags().get(self.tag) != owner:
-            self._home.run("stack", "tag", "set", self.tag, owner)
+            self.home.run("stack", "tag", "set", self.tag, owner)
 
     def _tags(self) -> dict[str, str]:
         try:
-            return json.loads(self._home.run("stack", "tag", "ls", "--json")) or {}
+            return json.loads(self.home.run("stack", "tag", "ls", "--json")) or {}
         except ToolkitError as error:
             if NO_TAGS in str(error):
                 return {}
@@ -75,17 +67,10 @@ def owner_in_state(exported: Mapping[str, Any], stack: str) -> str | None:
     return None
 
 
-def owner_of(stack: str, values: Mapping[str, str] | None = None) -> str:
-    """The owner id of a checkout's stack: the one that its settings adopt, else the recorded one, else a new one."""
-    if adopted := (settings(stack) if values is None else values).get(OWNER_KEY):
-        return adopted
-    url = backend_url()
-    if backend_folder(url) is None:
+def owner_of(stack: str, home: PulumiStack) -> str:
+    """The owner id of a stack from a spec file: the recorded one, else a new one."""
+    url = home.workspace.backend_url
+    if home.workspace.backend_folder is None:
         with suppress(Unreachable):  # the stack or its backend is lost, and its volumes and backups must still be found
-            return _recorded(stack, url) or owner_id(stack, url)
+            return OwnerRecord(stack, home).read() or owner_id(stack, url)
     return owner_id(stack, url)
-
-
-@cache
-def _recorded(stack: str, _backend: str) -> str | None:
-    return OwnerRecord(stack, stack, PROJECT_FOLDER).read()

@@ -7,7 +7,7 @@ import signal
 from pathlib import Path
 
 from topologies.paths import PROJECT_FOLDER
-from topologies.stack.ownership import local_backend
+from topologies.pulumi_cli.backend import local_backend
 from topologies.stack.runs import is_dead
 from topologies.throwaway.names import name_prefix
 from topologies.waiting import Wait

@@ -16,11 +16,12 @@ from topologies.hosts.docker_client import clients_or_errors
 from topologies.servers.application_client import TopologyClient, application_client
 from topologies.spec.fields.stack import HostSpec
 from topologies.stack.inventory import Access, Inventory
-from topologies.stack.pulumi import load_access, load_connection
+from topologies.stack.pulumi import load_access
+from topologies.stack.stack import origin_of
 from topologies.verify.listening_ports import reads_this_machine
+from topologies.verify.run_checks import ACCESS
 from topologies.verify.subject import Subject
 
-ACCESS = pytest.StashKey[Access]()
 ENGINES = pytest.StashKey[dict[str, docker.DockerClient | Unreachable]]()
 KEY_PREFIX = "verify:"
 """Prefix of all keys that the suite writes, before the process id; each test removes its own."""
@@ -105,9 +106,9 @@ def inventory(access: Access) -> Inventory:
 
 
 @pytest.fixture(scope="session")
-def connection(inventory: Inventory) -> dict[str, Any]:
+def connection(access: Access) -> dict[str, Any]:
     """The stack output `connection`."""
-    return load_connection(inventory.stack)
+    return origin_of(access).connection()
 
 
 @pytest.fixture(scope="session")

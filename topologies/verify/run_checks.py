@@ -9,7 +9,9 @@ from typing import Any
 import pytest
 
 from topologies.errors import ToolkitError
+from topologies.stack.inventory import Access
 
+ACCESS = pytest.StashKey[Access]()
 SUITE = Path(__file__).resolve().parent
 HINT = "hint"
 """Property with which a check reports a setting of the machine that could be better, without failing."""
@@ -42,13 +44,18 @@ class Check:
 
 @dataclass(eq=False)  # plugins are kept in sets
 class Collector:
-    """A pytest plugin that collects results."""
+    """A pytest plugin that hands the stack to the checks, and collects their results."""
 
+    access: Access | None = None
     checks: list[Check] = field(default_factory=list)
     hints: list[str] = field(default_factory=list)
     broken: list[str] = field(default_factory=list)
     groups: dict[str, str] = field(default_factory=dict)
     _failed: set[str] = field(default_factory=set)
+
+    def pytest_configure(self, config: pytest.Config) -> None:
+        if self.access:
+            config.stash[ACCESS] = self.access
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if report.failed:
@@ -90,13 +97,14 @@ def reason_of(report: pytest.TestReport) -> str:
     return short if len(short) <= MAX_REASON_LENGTH else f"{short[:MAX_REASON_LENGTH]} …"
 
 
-def check_stack(stack: str) -> Collector:
+def check_stack(access: Access) -> Collector:
     """Run the checks on a stack; raises ToolkitError when they cannot run."""
-    collector = Collector()
+    collector = Collector(access)
     os.environ |= INDEPENDENT
     # Without a configuration file: pytest would find that of the project into which this package is installed.
     arguments = [
-        str(SUITE), "--stack", stack, "-c", os.devnull, "--rootdir", str(SUITE), "-p", "no:terminal", "-p", "no:cacheprovider",
+        str(SUITE), "--stack", access.inventory.stack, "-c", os.devnull, "--rootdir", str(SUITE),
+        "-p", "no:terminal", "-p", "no:cacheprovider",
     ]  # fmt: skip
     code = pytest.main(arguments, plugins=[collector])
     if collector.broken:

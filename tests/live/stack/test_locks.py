@@ -4,14 +4,15 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from unittest import mock
 
 import pytest
 
 from tests.drills.drilling import journal_of, run_drill
 from tests.live.harness import Stack, run, throw_away_stack
 from topologies.errors import ExitCode
-from topologies.stack.lock import DRILL, MIGRATION, OWN_DRILL, REPAIR, RESHARD, RESTORE, SWITCHOVER, UPDATE, alone
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.lock import DRILL, MIGRATION, REPAIR, RESHARD, RESTORE, SWITCHOVER, UPDATE, Locks
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
@@ -42,11 +43,8 @@ def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 @contextmanager
 def running(stack: Stack, operation: str) -> Iterator[None]:
     """The lock of an operation, as held by a process that the commands of the test are no part of."""
-    with (
-        mock.patch.dict("os.environ", PULUMI_BACKEND_URL=stack.backend),
-        alone(stack.name, operation),
-        mock.patch.dict("os.environ", {OWN_DRILL: ""}),
-    ):
+    home = PulumiStack(stack.name, Workspace(stack.folder, {"PULUMI_BACKEND_URL": stack.backend}))
+    with Locks(stack.name, home).hold(operation):
         yield
 
 

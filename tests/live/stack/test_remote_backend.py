@@ -9,6 +9,8 @@ import pytest
 from tests.live.backup.test_backup_s3 import LOGIN, bucket  # noqa: F401 - a fixture
 from tests.live.harness import LABEL, Stack, engine, throw_away_stack
 from tests.live.ledger import fill, lost
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack.recorded_owner import OwnerRecord
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -36,7 +38,7 @@ def test_a_stack_stays_the_same_under_every_spelling(bucket: str, tmp_path: Path
         try:
             stack.script("up").ok()
             ledger, first = fill(stack.access(), "kept", 100), containers(stack)
-            tag = OwnerRecord(stack.name, stack.name, tmp_path).tag
+            tag = OwnerRecord(stack.name, PulumiStack(stack.name, Workspace(tmp_path))).tag
             stack.pulumi("stack", "tag", "rm", tag, "--stack", stack.name).ok()  # as earlier releases leave it
 
             spell(f"region=us-east-1&{options}")

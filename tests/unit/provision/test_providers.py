@@ -11,7 +11,7 @@ from topologies.converge.leaving_nodes import Change
 from topologies.health import examination
 from topologies.health.observation import NodeState
 from topologies.providers import ConvergenceProvider, CredentialsProvider, change_of
-from topologies.stack import parent_process
+from topologies.pulumi_cli import parent_process
 from topologies.stack.inventory import Access
 
 

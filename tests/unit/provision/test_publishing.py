@@ -13,7 +13,7 @@ from topologies.provision.publishing import SECRET_SIGNATURE, STACK_TYPE, with_p
 from topologies.provision.recovery import PRIMARY_TYPE
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
-from topologies.stack.other_project import COMPONENT_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE
 
 
 def plan_of(stack, index, tls="off"):

@@ -22,7 +22,7 @@ from topologies.provision.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_
 from topologies.provision.take_down import NETWORK_TYPE, take_down
 from topologies.stack import kept, pulumi, stack_config
 from topologies.stack.lock import RESTORE, alone
-from topologies.stack.other_project import COMPONENT_TYPE
+from topologies.stack.program_state import COMPONENT_TYPE
 
 
 class Engine:

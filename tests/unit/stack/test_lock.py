@@ -13,11 +13,11 @@ from unittest import mock
 
 import pytest
 
-from tests.unit.stack.test_pulumi_processes import backend, write_lock  # noqa: F401 - a fixture
+from tests.unit.pulumi_cli.test_processes import backend, write_lock  # noqa: F401 - a fixture
 from topologies.errors import Busy
 from topologies.paths import PROJECT_FOLDER
 from topologies.stack import lock as module
-from topologies.stack import other_project
+from topologies.stack import program_state
 from topologies.stack.lock import DRILL, EXCLUDES, MIGRATION, OWN_DRILL, REPAIR, RESHARD, RESTORE, UPDATE, alone, require_no_rival
 
 HOLDER = """
@@ -160,9 +160,9 @@ def test_a_plain_pulumi_up_excludes_what_an_update_excludes(backend: Path, task:
 def test_all_projects_of_a_remote_backend_share_their_locks(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path / "home"))
     monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://states")
-    monkeypatch.setenv(other_project.PROJECT, str(tmp_path / "clone"))
+    monkeypatch.setenv(program_state.PROJECT, str(tmp_path / "clone"))
     with alone("shop", UPDATE):
-        monkeypatch.setenv(other_project.PROJECT, str(tmp_path / "second-clone"))
+        monkeypatch.setenv(program_state.PROJECT, str(tmp_path / "second-clone"))
         monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://states/?profile=colleague")
         assert is_refused(RESTORE)
         monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://other-states")
@@ -173,5 +173,5 @@ def test_a_relative_backend_lies_in_the_project_wherever_a_command_starts(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("PULUMI_BACKEND_URL", "file://./state")
-    monkeypatch.setenv(other_project.PROJECT, str(tmp_path))
+    monkeypatch.setenv(program_state.PROJECT, str(tmp_path))
     assert module.lock_folder().is_relative_to(tmp_path / "state")

@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 
 from topologies.errors import Unreachable
+from topologies.pulumi_cli.backend import backend_url
 from topologies.stack import ownership
-from topologies.stack.ownership import backend_url, owner_id
+from topologies.stack.ownership import owner_id
 
 RELEASE_0_1 = {"machine": "0123456789abcdef", "stack": "cluster"}
 

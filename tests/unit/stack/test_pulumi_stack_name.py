@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.stack.test_pulumi_processes import write_lock
+from tests.unit.pulumi_cli.test_processes import write_lock
 from topologies.errors import Busy, Unreachable, UsageError
-from topologies.stack import other_project, pulumi
+from topologies.stack import program_state, pulumi
 from topologies.stack.lock import RESTORE, alone
 
 STACK = "shop-prod-cache"
 COMPONENT = {
-    "urn": f"urn:pulumi:prod::shop::{other_project.COMPONENT_TYPE}::cache",
-    "type": other_project.COMPONENT_TYPE,
+    "urn": f"urn:pulumi:prod::shop::{program_state.COMPONENT_TYPE}::cache",
+    "type": program_state.COMPONENT_TYPE,
     "outputs": {"inventory": {"stack": STACK}, "credentials": {}},
 }
 FAKE_PULUMI = f"""#!/bin/sh
@@ -38,8 +38,8 @@ def program(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Path]:
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path))
     monkeypatch.setenv("PULUMI_BACKEND_URL", "https://pulumi.invalid")
-    monkeypatch.setenv(other_project.PROJECT, str(tmp_path))
-    monkeypatch.setenv(other_project.PULUMI_STACK, "")
+    monkeypatch.setenv(program_state.PROJECT, str(tmp_path))
+    monkeypatch.setenv(program_state.PULUMI_STACK, "")
     pulumi.other_stacks.cache_clear()
     yield tmp_path
     pulumi.other_stacks.cache_clear()
@@ -60,7 +60,7 @@ def stacks_of_all_commands(program: Path) -> set[str]:
 
 
 def test_the_organization_of_a_named_stack_reaches_every_command(program: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(other_project.PULUMI_STACK, "acme/prod")
+    monkeypatch.setenv(program_state.PULUMI_STACK, "acme/prod")
     assert stacks_of_all_commands(program) == {"acme/prod"}
 
 
@@ -93,14 +93,14 @@ def test_a_plain_pulumi_up_of_the_program_excludes_a_restore(
 
 
 def test_saved_outputs_are_refused_for_what_needs_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(other_project.OUTPUTS, "outputs.json")
+    monkeypatch.setenv(program_state.OUTPUTS, "outputs.json")
     with pytest.raises(Unreachable, match="use --project in place of --outputs"):
         pulumi.query(["config", "--json"], STACK)
 
 
 def test_a_checkout_does_not_ignore_a_pulumi_stack_that_was_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv(other_project.PROJECT)
-    monkeypatch.setenv(other_project.PULUMI_STACK, "acme/prod")
+    monkeypatch.delenv(program_state.PROJECT)
+    monkeypatch.setenv(program_state.PULUMI_STACK, "acme/prod")
     monkeypatch.setattr(pulumi, "run", lambda *_: pytest.fail("Pulumi was called for another stack"))
     with pytest.raises(UsageError, match="add --project DIR"):
         pulumi.query(["config", "--json"], "prod")

@@ -10,9 +10,9 @@ import pytest
 
 from topologies.errors import ToolkitError, Unreachable
 from topologies.provision.owner import lasting_owner
+from topologies.pulumi_cli.stack_tags import tag_name
 from topologies.stack import kept, pulumi, recorded_owner
 from topologies.stack.recorded_owner import owner_of
-from topologies.stack.stack_tags import tag_name
 
 FIRST, SECOND = "s3://states?region=eu-west-1&profile=me", "s3://states/?profile=colleague&region=eu-west-1"
 DERIVED = hashlib.sha256(f"{FIRST}\nshop".encode()).hexdigest()[:12]

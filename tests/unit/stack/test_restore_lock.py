@@ -3,12 +3,12 @@
 from pathlib import Path
 
 import pytest
+from topologies.stack.restore_lock import restoring
 
-from tests.unit.stack.test_pulumi_processes import backend, write_lock  # noqa: F401 - a fixture
+from tests.unit.pulumi_cli.test_processes import backend, write_lock  # noqa: F401 - a fixture
 from topologies.errors import Busy
 from topologies.stack import pulumi
 from topologies.stack.lock import RESTORE, alone, require_none
-from topologies.stack.restore_lock import restoring
 
 
 @pytest.mark.usefixtures("backend")

@@ -12,7 +12,7 @@ import pytest
 from topologies.errors import InvalidInput
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.bring_up import own_image_name, own_images
-from topologies.stack.ownership import local_backend
+from topologies.pulumi_cli.backend import local_backend
 
 SCRIPTS = sorted(
     [

@@ -20,7 +20,8 @@ from topologies.progress import Report
 from topologies.reshard.journal import discard_restored
 from topologies.servers.closed_for_restore import is_given_up
 from topologies.stack.inventory import Access
-from topologies.stack.restore_lock import restoring
+from topologies.stack.lock import RESTORE, UPDATE
+from topologies.stack.stack import locks_of
 
 
 def restore_by_copy(
@@ -42,7 +43,11 @@ def copy_into_closed_stack(
     `within_up`: `pulumi up` is what restores. Raises what `copy_into_stack` and `restoring` raise.
     """
     containers, nodes = Containers(access.inventory), access.inventory.data_nodes
-    with restoring(access.inventory.stack, within_up), noted(access.inventory, "restore"), telling_what_stays_closed(access, say):
+    with (
+        locks_of(access).hold(RESTORE, within=UPDATE if within_up else None),
+        noted(access.inventory, "restore"),
+        telling_what_stays_closed(access, say),
+    ):
         unfinished = closed_purposes(access, start_nodes(access, containers))
 
         # Nobody can have written to a stack that is still closed, so the data that it holds was given up at the first try.

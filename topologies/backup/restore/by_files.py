@@ -41,7 +41,8 @@ from topologies.servers.closed_for_restore import is_given_up
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.stack.restore_lock import restoring
+from topologies.stack.lock import RESTORE, UPDATE
+from topologies.stack.stack import locks_of
 from topologies.waiting import wait_until
 
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
@@ -89,7 +90,7 @@ def restore_by_files(
     if access.inventory.is_on_hosts:
         raise FilesDoNotFit("the volumes of the nodes are on several machines")
     with (
-        restoring(access.inventory.stack, within_up),
+        locks_of(access).hold(RESTORE, within=UPDATE if within_up else None),
         noted(access.inventory, "restore"),
         telling_what_stays_closed(access, report),
     ):

@@ -22,7 +22,8 @@ from topologies.errors import CheckFailed, InvalidInput, Undetermined
 from topologies.plural import plural
 from topologies.progress import Report
 from topologies.stack.inventory import Access, Inventory
-from topologies.stack.lock import alone
+from topologies.stack.lock import DIGEST
+from topologies.stack.stack import locks_of
 
 
 def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Digest:
@@ -34,7 +35,7 @@ def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifes
     """
     if problem := engine_problem(manifest, inventory):
         raise InvalidInput(f"the data of backup {manifest.id} was not compared: {problem}")
-    with alone(backups.stack, "digest", report):
+    with locks_of(backups.access or backups.stack).hold(DIGEST, report):
         return _verify_digest(backups, inventory.engine.image, manifest, report)
 
 

@@ -11,7 +11,8 @@ from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.stack.inventory import Access
-from topologies.stack.restore_lock import restoring
+from topologies.stack.lock import RESTORE
+from topologies.stack.stack import locks_of
 
 
 def restore(
@@ -31,7 +32,7 @@ def restore(
 
 def abandon(access: Access) -> list[str]:
     """Open nodes that an unfinished restore has closed, with the data that they hold now; returns their names."""
-    with restoring(access.inventory.stack):
+    with locks_of(access).hold(RESTORE):
         containers, observation = Containers(access.inventory), observe(access)
         closed = [access.inventory.node(node.name) for node in observation.closed_nodes]
         open_nodes(access, containers, closed)

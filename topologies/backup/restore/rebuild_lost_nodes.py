@@ -20,6 +20,7 @@ from topologies.plan.nodes import LABEL_PREFIX
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import Slots, format_slots, slot_total, uncovered
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.stack import origin_of
 
 
 def rebuild(access: Access, manifest: Manifest) -> str | None:
@@ -27,7 +28,7 @@ def rebuild(access: Access, manifest: Manifest) -> str | None:
 
     Slots of a cluster that have lost all their nodes go to new ones, as the backup has them; the other shards go on serving.
     Raises CheckFailed when the volume of a missing node has data (`pulumi up --refresh` alone brings that node back), and what
-    `pulumi.up` raises.
+    `update_stack` raises.
     """
     inventory = access.inventory
     engines = StackEngines(inventory)
@@ -39,7 +40,7 @@ def rebuild(access: Access, manifest: Manifest) -> str | None:
         own = {**labels, f"{LABEL_PREFIX}.node": node.name, f"{LABEL_PREFIX}.shard": str(node.shard)}
         _create_closed_volume(engines.of(node), inventory, node, own, manifest.id)
     try:
-        changes = update_stack(inventory, refresh=True)
+        changes = update_stack(origin_of(access), refresh=True)
     except (Busy, Unreachable):
         raise
     except ToolkitError:  # `up` refuses slots without any copy: only a backup can bring them back
@@ -47,7 +48,7 @@ def rebuild(access: Access, manifest: Manifest) -> str | None:
         if not lost:
             raise
         _give_slots(access, new_owners(manifest, lost, missing))
-        changes = update_stack(inventory)
+        changes = update_stack(origin_of(access))
     return f"created {', '.join(node.name for node in missing)} again, closed to applications ({changes})"
 
 

@@ -20,7 +20,7 @@ from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access
-from topologies.stack.lock import alone
+from topologies.stack.stack import locks_of
 from topologies.throwaway.isolation import without_other_topologies
 from topologies.throwaway.stack import throwaway_stack
 
@@ -65,7 +65,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     began = time.monotonic()
     try:
         with (
-            alone(backups.stack, PURPOSE),
+            locks_of(backups.access or backups.stack).hold(PURPOSE),
             noted(backups.access.inventory, "rehearsal") if backups.access else nullcontext(),
             throwaway_stack(copied, PURPOSE, backups.stack, say) as temporary,
         ):

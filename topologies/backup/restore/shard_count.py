@@ -11,14 +11,16 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.hosts.docker_client import docker_client
-from topologies.paths import PROJECT_FOLDER
 from topologies.plan.nodes import LABEL_PREFIX
+from topologies.pulumi_cli.terminal import run_visibly
 from topologies.servers.capacity import Capacity
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import other_project, pulumi, stack_config
 from topologies.stack.inventory import Inventory
+from topologies.stack.spec_project import SpecProject, SpecStack
+from topologies.stack.stack import Project
+from topologies.stack.stack_config import GENERATED
 from topologies.throwaway.isolation import LEFT_OUT
 
 
@@ -29,23 +31,24 @@ def require_shards(inventory: Inventory, shards: int) -> None:
         count = "1 shard" if has == 1 else f"{has} shards"
         raise UsageError(
             f"stack {inventory.stack} has {count}, not {shards}; leave --shards out, name a new stack with --to, or change its "
-            f"spec first (pulumi config set shards {shards}). Nothing was changed"
+            f"spec first (redis-topologies up --stack {inventory.stack} --set shards={shards}). Nothing was changed"
         )
 
 
-def is_new(stack: str) -> bool:
-    """Whether there is no stack of this name. Raises UsageError for one that has a spec and is not up."""
-    if other_project.is_meant():
-        if stack in pulumi.other_stacks():
+def is_new(project: Project, name: str) -> bool:
+    """Whether there is no stack of this name. Raises UsageError for one that has a spec and is not up, and in a program."""
+    if not isinstance(project, SpecProject):
+        if any(name in (stack.name, stack.outputs().get("component")) for stack in project.stacks()):
             return False
-        raise UsageError("the program of another project makes its stacks itself; declare the new one there, with restore_from")
-    if pulumi.exists(stack):
+        raise UsageError("your Pulumi program makes its stacks itself; declare the new one there, with restore_from")
+    stack = project.stack(name)
+    if stack.home.exists():
         return False
-    if stack in stack_config.possible_stacks():
+    if stack.is_declared:
         raise UsageError(
             f"stack {stack} has a spec and is not up; set its shards there and bring it up (redis-topologies up "
-            f"--stack {stack}), or use a "
-            "name that is free"
+            f"--stack {stack}), "
+            "or use a name that is free"
         )
     return True
 
@@ -68,7 +71,7 @@ def spec_of(manifest: Manifest, backups: StackBackups, shards: int, stack: str) 
     return data
 
 
-def bring_up(stack: str, spec: Mapping[str, Any]) -> Path:
+def bring_up(stack: SpecStack, spec: Mapping[str, Any]) -> Path:
     """Create a stack from `spec`; returns the file in which the spec is kept.
 
     Raises UsageError when volumes of an earlier stack of this name exist, ToolkitError when `pulumi up` fails.
@@ -78,13 +81,12 @@ def bring_up(stack: str, spec: Mapping[str, Any]) -> Path:
         raise UsageError(
             f"volumes of an earlier stack {stack} are still there ({volumes[0]['Name']}, …); use a name that is free"
         )
-    path = PROJECT_FOLDER / stack_config.GENERATED / f"{stack}.yaml"
+    project = stack.project
+    path = (project.spec_folder if project.is_built_in else project.root / GENERATED) / f"{stack}.yaml"
     path.parent.mkdir(mode=0o700, exist_ok=True)
     path.write_text(yaml.safe_dump(dict(spec)))
-    settings = {"config": {f"{stack_config.PROJECT}:{stack_config.SPEC_KEY}": str(path)}}
-    (path.parent / stack_config.file_name(stack)).write_text(yaml.safe_dump(settings))
-    command = [sys.executable, str(PROJECT_FOLDER / "scripts" / "up.py"), "--stack", stack]
-    code = pulumi.run_visibly(["sh", "-c", 'exec "$@" >&2', "up", *command])  # standard output is for the result alone
+    command, environment = stack.command("up", str(path))
+    code = run_visibly(command, environment=environment, stdout=sys.stderr)  # standard output is for the result alone
     if code != ExitCode.OK:
         raise ToolkitError(f"stack {stack} is not up, see the messages above; `redis-topologies up --stack {stack}` goes on")
     return path

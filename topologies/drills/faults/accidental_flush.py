@@ -12,6 +12,7 @@ from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.stack import origin_of
 
 ARCHIVE_SECONDS = 180.0
 """Longest wait for the archive to reach a second. It stores less often on a busy machine."""
@@ -31,10 +32,6 @@ class Flush(Fault):
         self._flushes_before: dict[str, int] = {}
         self._is_flushed = False
 
-    @property
-    def _stack(self) -> str:
-        return self.containers.inventory.stack
-
     def prepare(self) -> None:
         """Wait until the archive has what is there now. While it is interrupted, nothing may be deleted."""
         self._await_in_archive(max(self._seconds()))
@@ -47,7 +44,7 @@ class Flush(Fault):
         )
 
     def _last_archived_second(self) -> int:
-        return max((high for _, high in run_script(self._stack, "archive", "ranges")["all"]), default=0)
+        return max((high for _, high in run_script(origin_of(self._access), "archive", "ranges")["all"]), default=0)
 
     def make_backup(self) -> str:
         """Choose the second to restore: the first one that has ended on the clocks of all servers."""
@@ -99,7 +96,7 @@ class Flush(Fault):
         began = time.monotonic()
         self._await_in_archive(self._second)
         archived = time.monotonic()
-        restored = run_script(self._stack, "archive", "restore", "--at", str(self._second), "--replace")
+        restored = run_script(origin_of(self._access), "archive", "restore", "--at", str(self._second), "--replace")
         self._is_flushed = False
         sources = ", ".join(f"shard {shard} from {node}" for shard, node in restored["sources"].items())
         return (

@@ -2,7 +2,6 @@
 
 import json
 import subprocess
-import sys
 from collections.abc import Sequence
 from typing import Any, ClassVar
 
@@ -12,22 +11,22 @@ from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.process import ensure_all_running
 from topologies.drills.faults.repository_damage import RepositoryDamage
-from topologies.stack.inventory import NodeEntry
-from topologies.stack.other_project import project_folder
+from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.stack import Stack, origin_of
 
 SCRIPT_SECONDS = 900.0
 LAST_LINES = 6
 DAMAGE_MESSAGES = ("damaged", "not what was stored")
 
 
-def run_script(stack: str, name: str, *arguments: str) -> Any:
+def run_script(stack: Stack, name: str, *arguments: str) -> Any:
     """The JSON that `redis-topologies NAME … --stack S --json` prints, run as a user runs it. Raises FaultFailed with its last
     lines."""
-    command = [sys.executable, "-m", "topologies.commands", name, *arguments, "--stack", stack, "--json"]
+    command, environment = stack.command(name, *arguments, "--json")
     shown = f"redis-topologies {name} {' '.join(arguments)}".strip()
     try:
         result = subprocess.run(
-            command, cwd=project_folder(), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
+            command, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
             timeout=SCRIPT_SECONDS,
         )  # fmt: skip
     except subprocess.TimeoutExpired:
@@ -48,13 +47,13 @@ class LoseData(RemoveNode):
     makes_backup: ClassVar[bool] = True
     redundancy_includes_healing: ClassVar[bool] = False
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        super().__init__(containers, targets)
+    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
+        super().__init__(containers, targets, access)
         self._backup = ""
         self._is_lost = False
 
     def make_backup(self) -> str:
-        backup = run_script(self.containers.inventory.stack, "backup", "create")
+        backup = run_script(origin_of(self._access), "backup", "create")
         self._backup = str(backup["id"])
         seconds, size = backup["ended"] - backup["began"], sum(shard["bytes"] for shard in backup["shards"])
         return (
@@ -71,7 +70,7 @@ class LoseData(RemoveNode):
     def heal(self) -> str:
         if not self._is_lost:
             return "nothing was lost"
-        stack = self.containers.inventory.stack
+        stack = origin_of(self._access)
         restored = run_script(stack, "restore", "--from", self._backup, "--rebuild", *self._only_lost_shard)
         missing = self.containers.engines.absent(self.targets)
         if missing:
@@ -94,15 +93,15 @@ class CorruptBackup(LoseData):
 
     name: ClassVar[str] = "corrupt-backup"
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
-        super().__init__(containers, targets)
+    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
+        super().__init__(containers, targets, access)
         self._damaged_backup = ""
         self._damage = RepositoryDamage(containers)
 
     def make_backup(self) -> str:
         first = super().make_backup()
         before = self._damage.files()
-        self._damaged_backup = str(run_script(self.containers.inventory.stack, "backup", "create", "--no-digest")["id"])
+        self._damaged_backup = str(run_script(origin_of(self._access), "backup", "create", "--no-digest")["id"])
         new = {name: size for name, size in self._damage.files().items() if name not in before}
         if not new:
             raise FaultFailed(f"backup {self._damaged_backup} added nothing to the repository, so there is nothing to damage")
@@ -123,7 +122,7 @@ class CorruptBackup(LoseData):
     def _expect_refusal(self, script: str, *arguments: str) -> str:
         """The message of a script that must fail because of the damage."""
         try:
-            run_script(self.containers.inventory.stack, script, *arguments)
+            run_script(origin_of(self._access), script, *arguments)
         except FaultFailed as error:
             if any(message in str(error) for message in DAMAGE_MESSAGES):
                 return str(error)

@@ -1,6 +1,5 @@
 """Switches TLS on while applications go on, and off again."""
 
-import json
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar
@@ -12,11 +11,10 @@ from topologies.drills.faults.rotation import RenewLogins, access_after
 from topologies.hosts.update_stack import update_stack
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import endpoint, plain_endpoint
-from topologies.stack import pulumi
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.stack.stack_config import PROJECT
+from topologies.stack.stack import Stack, origin_of
 
-SETTING = f"{PROJECT}:tls"
+SETTING = "tls"
 CHANGE_SECONDS = 5.0
 """In this time all clients change to the other ports, each at a random moment."""
 PROBE_SECONDS = 1.0
@@ -40,11 +38,11 @@ class EnableTls(Fault):
         self._is_changed = False
 
     @property
-    def _stack(self) -> str:
-        return self._before.inventory.stack
+    def _stack(self) -> Stack:
+        return origin_of(self._before)
 
     def prepare(self) -> None:
-        self._declared = json.loads(pulumi.query(["config", "--json"], self._stack)).get(SETTING, {}).get("value")
+        self._declared = self._stack.overrides().get(SETTING)
 
     def inject(self) -> str:
         self._is_changed = True
@@ -55,11 +53,8 @@ class EnableTls(Fault):
 
     def _switch(self, mode: str | None) -> None:
         """Declare another mode; None is what the user has declared."""
-        if mode is None:
-            pulumi.query(["config", "rm", SETTING], self._stack)
-        else:
-            pulumi.query(["config", "set", "--plaintext", SETTING, mode], self._stack)
-        self._report_progress(f"  tls: {mode or 'off'}: {update_stack(self._before.inventory)}")
+        self._stack.override({SETTING: mode})
+        self._report_progress(f"  tls: {mode or 'off'}: {update_stack(self._stack)}")
         self._after = access_after(self._before)
 
     def _move_clients(self, access: Access) -> None:

@@ -12,7 +12,8 @@ from topologies.health.observation import Observation, observe
 from topologies.hosts import owned_objects
 from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.stack.lock import DRILL, alone
+from topologies.stack.lock import DRILL
+from topologies.stack.stack import locks_of
 
 POLL_SECONDS = 0.5
 
@@ -32,11 +33,11 @@ def heal_stack(access: Access) -> list[str]:
     """
     containers = StackContainers(access.inventory)
     lock.require_no_living_drill(containers)
-    with alone(access.inventory.stack, DRILL):
-        return _heal(containers, observe(access))
+    with locks_of(access).hold(DRILL):
+        return _heal(access, containers, observe(access))
 
 
-def _heal(containers: StackContainers, observation: Observation) -> list[str]:
+def _heal(access: Access, containers: StackContainers, observation: Observation) -> list[str]:
     inventory = containers.inventory
     removed = [
         found
@@ -46,7 +47,7 @@ def _heal(containers: StackContainers, observation: Observation) -> list[str]:
     ]
     done = [f"{one.kind} {one.name}: removed" for one in removed]
     done += [f"{name}: removed" for name in twin.remove_abandoned_twins(inventory.stack)]
-    if created := create_missing_nodes(containers, inventory.nodes):
+    if created := create_missing_nodes(access, containers, inventory.nodes):
         done.append(created)
 
     def heal_node(node: NodeEntry) -> list[str]:

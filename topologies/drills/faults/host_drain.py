@@ -9,9 +9,9 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.rotation import access_after
 from topologies.errors import ExitCode
-from topologies.paths import PROJECT_FOLDER
-from topologies.stack import pulumi
+from topologies.pulumi_cli.terminal import run_visibly
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.stack import origin_of
 
 
 class DrainHost(Fault):
@@ -26,9 +26,8 @@ class DrainHost(Fault):
         self._is_drained = False
 
     def _run(self, command: str) -> None:
-        words = [sys.executable, str(PROJECT_FOLDER / "scripts" / "hosts.py"), command, self._host]
-        stack = ["--stack", self._access.inventory.stack]
-        code = pulumi.run_visibly(["sh", "-c", 'exec "$@" >&2', command, *words, *stack])  # standard output is for the result
+        words, environment = origin_of(self._access).command("hosts", command, self._host)
+        code = run_visibly(words, environment=environment, stdout=sys.stderr)  # standard output is for the result
         if code != ExitCode.OK:
             raise FaultFailed(f"`redis-topologies hosts {command} {self._host}` failed, see the messages above")
         self._access = access_after(self._access)

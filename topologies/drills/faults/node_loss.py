@@ -12,10 +12,11 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running
 from topologies.hosts.update_stack import update_stack
-from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.stack.stack import origin_of
 
 
-def create_missing_nodes(containers: StackContainers, nodes: Sequence[NodeEntry]) -> str | None:
+def create_missing_nodes(access: Access, containers: StackContainers, nodes: Sequence[NodeEntry]) -> str | None:
     """Have `pulumi up --refresh` create the nodes whose containers are gone; returns what was done, None if all are there.
 
     Raises ToolkitError if that fails, and FaultFailed if a container is still missing.
@@ -23,7 +24,7 @@ def create_missing_nodes(containers: StackContainers, nodes: Sequence[NodeEntry]
     missing = containers.engines.absent(nodes)
     if not missing:
         return None
-    changes = update_stack(containers.inventory, refresh=True)
+    changes = update_stack(origin_of(access), refresh=True)
     still_missing = ", ".join(node.name for node in containers.engines.absent(missing))
     if still_missing:
         raise FaultFailed(f"`pulumi up --refresh` succeeded ({changes}), but {still_missing} is still missing")
@@ -48,11 +49,13 @@ class RemoveNode(Fault):
     name: ClassVar[str] = "remove"
     redundancy_includes_healing: ClassVar[bool] = True
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
+    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, targets)
+        self._access = access
         self._volumes: dict[str, str] = {}
 
     def prepare(self) -> None:
+        origin_of(self._access)  # only Pulumi can heal this fault
         for node in self.targets:
             mounts = self.containers.of(node).attrs["Mounts"]
             volume = next((str(mount["Name"]) for mount in mounts if mount.get("Destination") == "/data"), None)
@@ -92,6 +95,6 @@ class RemoveNode(Fault):
         )
 
     def heal(self) -> str:
-        created = create_missing_nodes(self.containers, self.targets)
+        created = create_missing_nodes(self._access, self.containers, self.targets)
         ensure_all_running(self.containers, self.targets)
         return created or "all containers are there"

@@ -13,15 +13,15 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import observe
 from topologies.progress import Report
-from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, read, rotate
+from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.servers.node_connections import Fleet, endpoint, node_client
 from topologies.servers.replies import info_fields, text
 from topologies.servers.tls_handshake import certificate_of, fingerprint_at
 from topologies.spec.durations import seconds_of
 from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.user_names import APPLICATION_USER
-from topologies.stack import pulumi
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.stack import Stack, origin_of
 
 SHARE_OF_GRACE = 0.7
 """In this part of the grace period all clients change to the new password or authority, each at a random moment."""
@@ -32,9 +32,9 @@ RenewLogins = Callable[[Access, float], None]
 
 def access_after(before: Access) -> Access:
     """The access to a stack after a change of its configuration. Its nodes stay in the shards where the drill has found them."""
-    found = pulumi.load_access(before.inventory.stack)
+    found = origin_of(before).reread()
     nodes = tuple(node.model_copy(update={"shard": before.inventory.node(node.name).shard}) for node in found.inventory.nodes)
-    return Access(inventory=found.inventory.model_copy(update={"nodes": nodes}), credentials=found.credentials)
+    return found.model_copy(update={"inventory": found.inventory.model_copy(update={"nodes": nodes})})
 
 
 class Rotate(Fault):
@@ -62,11 +62,11 @@ class Rotate(Fault):
         """What is replaced."""
 
     @property
-    def _stack(self) -> str:
-        return self._before.inventory.stack
+    def _stack(self) -> Stack:
+        return origin_of(self._before)
 
     def prepare(self) -> None:
-        if read(self._stack).unfinished:
+        if self._stack.rotations().unfinished:
             raise FaultFailed(
                 f"another rotation is not finished; run `redis-topologies rotate --if-due --stack {self._stack}` first"
             )

@@ -11,7 +11,6 @@ from cronsim import CronSim, CronSimError
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
 from topologies.byte_sizes import MIB, Bytes
-from topologies.paths import IS_CHECKOUT, PROJECT_FOLDER
 from topologies.spec.time_zones import time_zone
 
 VOLUME = "volume"
@@ -65,7 +64,7 @@ def _certificates(value: str) -> str:
     text = value
     if PEM_BEGIN not in value:
         try:
-            text = (PROJECT_FOLDER if IS_CHECKOUT else Path()).joinpath(Path(value).expanduser()).read_text()
+            text = Path(value).expanduser().read_text()
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else "no text"
             raise ValueError(

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from topologies.errors import InvalidInput, UsageError
-from topologies.stack.other_project import COMPONENT_TYPE, choose, read_outputs, stacks_in_state
+from topologies.stack.program_state import COMPONENT_TYPE, choose, read_outputs, stacks_in_state
 
 INVENTORY = {"stack": "shop-dev-cache", "topology": "cluster"}
 STACK = {"inventory": INVENTORY, "credentials": {"app": "secret"}}

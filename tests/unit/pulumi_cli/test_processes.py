@@ -13,9 +13,8 @@ from pathlib import Path
 import pytest
 
 from topologies.errors import Busy, InvalidInput
-from topologies.stack import pulumi, pulumi_processes
-from topologies.stack.pulumi import release_stale_locks
-from topologies.stack.pulumi_processes import (
+from topologies.pulumi_cli import processes
+from topologies.pulumi_cli.processes import (
     PluginProcess,
     answers,
     end_orphaned_plugins,
@@ -24,6 +23,8 @@ from topologies.stack.pulumi_processes import (
     parse_plugin,
     process_name,
 )
+from topologies.stack import pulumi
+from topologies.stack.pulumi import release_stale_locks
 from topologies.stack.stack_config import PROJECT
 
 PLUGIN = "pulumi-resource-trial"
@@ -32,7 +33,7 @@ PLUGIN = "pulumi-resource-trial"
 @pytest.fixture
 def project(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """A project folder of its own, so that only processes of the test can be ended."""
-    monkeypatch.setattr(pulumi_processes, "PROJECT_FOLDER", tmp_path)
+    monkeypatch.setattr(processes, "PROJECT_FOLDER", tmp_path)
     return tmp_path
 
 

@@ -7,16 +7,12 @@ import re
 import signal
 import socket
 import subprocess
-import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.errors import Busy, InvalidInput
-from topologies.paths import PROJECT_FOLDER
-from topologies.stack import other_project
-from topologies.stack.ownership import backend_folder, backend_url
-from topologies.stack.stack_config import PROJECT
+from topologies.waiting import Wait
 
 PROC = Path("/proc")
 PLUGIN_EXIT_SECONDS = 5.0
@@ -50,19 +46,8 @@ def parse_lock(path: Path, text: str) -> PulumiLock:
         raise InvalidInput(f"the lock file {path} is damaged; if no Pulumi runs, delete it") from None
 
 
-def _in_backend(stack: str) -> tuple[str, str]:
-    """The Pulumi project and the Pulumi stack that hold a stack of ours; empty where they are not known."""
-    if not other_project.is_meant():
-        return PROJECT, stack
-    return other_project.project_name(other_project.project_folder()), os.environ.get(other_project.PULUMI_STACK, "")
-
-
-def locks_of(stack: str) -> tuple[PulumiLock, ...]:
-    """Pulumi's locks on a stack in a local backend. Only Pulumi itself sees those of other backends."""
-    folder = other_project.project_folder()
-    backend, (project, name) = backend_folder(backend_url(folder), folder), _in_backend(stack)
-    if backend is None or not project or not name:
-        return ()
+def locks_in(backend: Path, project: str, name: str) -> tuple[PulumiLock, ...]:
+    """Pulumi's locks on one of its stacks in a local backend."""
     found = []
     for path in sorted((backend / ".pulumi" / "locks").glob(f"*/{project}/{name.rpartition('/')[2]}/*.json")):
         try:
@@ -72,13 +57,13 @@ def locks_of(stack: str) -> tuple[PulumiLock, ...]:
     return tuple(found)
 
 
-def require_dead(stack: str, locks: Iterable[PulumiLock]) -> None:
+def require_dead(stack: str, pulumi_stack: str, locks: Iterable[PulumiLock]) -> None:
     """Raises Busy when one of the locks may be in use."""
     for lock in locks:
         if lock.hostname != socket.gethostname():
             raise Busy(
                 f"a Pulumi on another machine changes stack {stack} ({lock}); wait until it has ended. If it was killed there, "
-                f"run `pulumi cancel --stack {_in_backend(stack)[1]}`"
+                f"run `redis-topologies pulumi cancel --stack {pulumi_stack}`"
             )
         # The number may belong to another process by now.
         if process_name(lock.pid) == "pulumi":
@@ -126,11 +111,11 @@ def parse_plugin(pid: int, command: list[str]) -> PluginProcess | None:
     return None
 
 
-def _is_ours(process: Path) -> bool:
+def _is_ours(process: Path, project: Path) -> bool:
     """Whether a process belongs to this user and this project, and means by a process id and by 127.0.0.1 what we mean."""
     return (
         process.stat().st_uid == os.getuid()
-        and (process / "cwd").samefile(PROJECT_FOLDER)
+        and (process / "cwd").samefile(project)
         and all((process / name).readlink() == (PROC / "self" / name).readlink() for name in NAMESPACES)
     )
 
@@ -155,7 +140,7 @@ def answers(address: str) -> bool:
     return any(state == LISTENING and local.endswith(f":{int(engine[1]):04X}") for _, local, _, state, *_ in sockets)
 
 
-def _orphans() -> Iterator[PluginProcess]:
+def _orphans(project: Path) -> Iterator[PluginProcess]:
     """Plugins that are proven to be ours and to have lost their Pulumi. What cannot be read proves nothing."""
     if (PROC / "self").resolve().name != str(os.getpid()):
         return  # no /proc, or that of another PID namespace, whose numbers name other processes here
@@ -163,24 +148,24 @@ def _orphans() -> Iterator[PluginProcess]:
         try:
             command = (process / "cmdline").read_bytes().rstrip(b"\0").decode(errors="replace").split("\0")
             plugin = parse_plugin(int(process.name), command)
-            if plugin and _is_ours(process) and not _descends_from_pulumi(plugin.pid) and not answers(plugin.engine):
+            if plugin and _is_ours(process, project) and not _descends_from_pulumi(plugin.pid) and not answers(plugin.engine):
                 yield plugin
         except OSError:
             continue
 
 
-def end_orphaned_plugins() -> None:
+def end_orphaned_plugins(project: Path) -> None:
     """End plugins whose Pulumi was killed: they never end by themselves, and could still finish their last request."""
     ended: dict[int, str] = {}
     for number in (signal.SIGTERM, signal.SIGKILL):
-        orphans = list(_orphans())  # proven anew for each signal: a process id may be reused during the wait
+        orphans = list(_orphans(project))  # proven anew for each signal: a process id may be reused during the wait
         for plugin in orphans:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(plugin.pid, number)
             ended[plugin.pid] = plugin.name
-        deadline = time.monotonic() + PLUGIN_EXIT_SECONDS
-        while any(process_name(plugin.pid) for plugin in orphans) and time.monotonic() < deadline:
-            time.sleep(0.05)
+        wait = Wait("plugins to end", PLUGIN_EXIT_SECONDS)
+        while any(process_name(plugin.pid) for plugin in orphans) and wait.pause("some still run"):
+            pass
     if ended:
         names = ", ".join(ended.values())
         print(f"recover: ended {len(ended)} processes that a killed Pulumi left running ({names})", flush=True)

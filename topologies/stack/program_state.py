@@ -1,65 +1,15 @@
-"""Stacks that are not made by this project's own program, but declared with the component in another one.
-
-They are found through that Pulumi project, or in a file with its saved outputs. Which one is meant stands in the environment, so
-that commands started by a command mean the same.
-"""
+"""Finds the stacks that a user's own Pulumi program declares with the components, in its state or its saved outputs."""
 
 import json
-import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import yaml
-
 from topologies.errors import InvalidInput, UsageError
-from topologies.paths import IS_CHECKOUT, PROJECT_FOLDER
-
-PROJECT = "REDIS_TOPOLOGIES_PROJECT"
-"""Environment variable: the folder of the other Pulumi project."""
-PULUMI_STACK = "REDIS_TOPOLOGIES_PULUMI_STACK"
-"""Environment variable: its stack, as Pulumi takes it (`prod`, `acme/prod`). By default the selected one, which is noted here
-when it is first read."""
-OUTPUTS = "REDIS_TOPOLOGIES_OUTPUTS"
-"""Environment variable: a file that `pulumi stack output --json --show-secrets` wrote."""
-
-VARIABLES = (PROJECT, PULUMI_STACK, OUTPUTS)
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
-PROJECT_FILES = ("Pulumi.yaml", "Pulumi.yml")
 _SECRET = "4dabf18193072939515e22adb298388d"  # noqa: S105 - the key by which Pulumi marks any secret value
-
-
-def project_folder(environment: Mapping[str, str] | None = None) -> Path:
-    """The Pulumi project that commands work on: a named one, else this checkout, else the one around the current folder."""
-    named = (os.environ if environment is None else environment).get(PROJECT)
-    if named:
-        return Path(named).expanduser().resolve()
-    if IS_CHECKOUT:
-        return PROJECT_FOLDER
-    here = Path.cwd()
-    return next((folder for folder in (here, *here.parents) if has_project(folder)), here)
-
-
-def has_project(folder: Path) -> bool:
-    return any((folder / name).exists() for name in PROJECT_FILES)
-
-
-def project_name(folder: Path) -> str:
-    """The name in the Pulumi.yaml of a folder; empty without one."""
-    files = [folder / name for name in PROJECT_FILES if (folder / name).exists()]
-    return str((yaml.safe_load(files[0].read_text()) or {}).get("name", "")) if files else ""
-
-
-def is_meant() -> bool:
-    """Whether commands work on stacks of another project."""
-    return bool(os.environ.get(PROJECT) or os.environ.get(OUTPUTS)) or not IS_CHECKOUT
-
-
-def outputs_file() -> Path | None:
-    named = os.environ.get(OUTPUTS)
-    return Path(named) if named else None
 
 
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:

@@ -11,9 +11,11 @@ import pytest
 
 from tests.waiting import wait_until
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
+from topologies.pulumi_cli.failures import NoStack, error_of
+from topologies.pulumi_cli.terminal import run_visibly
 from topologies.stack import pulumi
 from topologies.stack.lock import alone
-from topologies.stack.pulumi import NoStack, changes, error_of, exit_code, query, run_visibly
+from topologies.stack.pulumi import changes, exit_code, query
 
 
 @pytest.mark.parametrize(

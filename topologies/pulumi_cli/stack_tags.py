@@ -1,38 +1,15 @@
 """Texts of any length in the tags of a Pulumi stack: the only place in a backend that `pulumi destroy` leaves as it is."""
 
 import json
-import os
-import shutil
 from collections.abc import Mapping
-from dataclasses import dataclass
 from itertools import count, takewhile
-from pathlib import Path
 
 from topologies.errors import ToolkitError
-from topologies.stack import other_project, pulumi
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 
 PREFIX = "redis-topologies:"
 LONGEST_VALUE = 256
 """In Pulumi Cloud. Self-managed backends have no limit."""
-
-
-@dataclass(frozen=True)
-class PulumiStack:
-    """A stack in Pulumi's backend. Without a `name` it is the selected one, without a `folder` of the command's project."""
-
-    name: str | None
-    folder: Path | None = None
-
-    @property
-    def is_callable(self) -> bool:
-        """False under the Automation API with a Pulumi of its own, which is not on PATH."""
-        return shutil.which("pulumi") is not None
-
-    def run(self, *arguments: str) -> str:
-        """The output of a Pulumi command on this stack."""
-        environment = {**os.environ, other_project.PROJECT: str(self.folder)} if self.folder else None
-        named = ["--stack", self.name] if self.name else []
-        return pulumi.run([*arguments, *named], self.name or "(selected)", environment=environment)
 
 
 def tag_name(key: str, part: int = 0) -> str:

@@ -1,0 +1,77 @@
+"""Spec files and overrides as arguments of `plan`, `up` and `down`."""
+
+import re
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+
+from topologies.errors import UsageError
+from topologies.paths import PROJECT_FOLDER
+from topologies.spec.stack_name import STACK_NAME
+from topologies.stack.spec_project import SpecProject, SpecStack
+
+
+def name_of_file(file: str) -> str | None:
+    """The stack of a spec by its file name: configs/cluster.yaml -> cluster. None when that gives no name."""
+    name = re.sub(r"[^a-z0-9-]+", "-", Path(file).stem.lower()).strip("-")
+    return name if STACK_NAME.fullmatch(name) else None
+
+
+def base_of(file: Path) -> Path:
+    """Where the relative paths in a spec begin: in a checkout at its top, else beside the file."""
+    project = SpecProject(PROJECT_FOLDER)
+    return file.parent if project.is_built_in else project.root
+
+
+def overrides_of(settings: Sequence[str]) -> dict[str, str]:
+    """`path=value` arguments by path; raises UsageError."""
+    found = {}
+    for setting in settings:
+        path, equals, value = setting.partition("=")
+        if not equals or not path:
+            raise UsageError(f"--set is {setting!r} but must be path=value; write for example --set persistence.aof.fsync=always")
+        found[path] = value
+    return found
+
+
+def spec_argument(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
+    """Split arguments into the spec file, if there is one, and Pulumi's options.
+
+    A word after one of Pulumi's options may be its value, so there it counts as a spec only after a known switch.
+    """
+    for index, word in enumerate(arguments):
+        before = arguments[index - 1] if index else ""
+        is_value = before.startswith("-") and "=" not in before and before not in PULUMI_SWITCHES
+        if not word.startswith("-") and not is_value:
+            return word, [*arguments[:index], *arguments[index + 1 :]]
+    return None, list(arguments)
+
+
+PULUMI_SWITCHES = ("--yes", "-y", "--refresh", "-r", "--diff", "--skip-preview", "-f", "--non-interactive", "--preview-only")
+
+
+def stack_of_file(project: SpecProject, file: str, name: str | None) -> SpecStack:
+    """The stack that `up FILE` means: the named one, else the one that has this spec, else a new one named after it."""
+    if name:
+        return project.stack(name)
+    if users := _stacks_with(project, file):
+        return deployed_from(project, file, next((stack.name for stack in users if stack.name == name_of_file(file)), None))
+    if not (name := name_of_file(file)):
+        raise UsageError(f"the name of {file} gives no stack name; run `redis-topologies up {shlex.quote(file)} --stack shop`")
+    return project.stack(name)
+
+
+def deployed_from(project: SpecProject, file: str, name: str | None) -> SpecStack:
+    """The one stack that has this spec, and this `name` if given. A file of the same name elsewhere is another spec."""
+    users = [stack for stack in _stacks_with(project, file) if name in (None, stack.name)]
+    if len(users) == 1:
+        return users[0]
+    if users:
+        raise UsageError(f"{file} is the spec of the stacks {', '.join(map(str, users))}; add `--stack {users[0]}`")
+    raise UsageError(
+        f"{file} is not the spec of {f'stack {name}' if name else 'any stack'}; `redis-topologies ls` lists the stacks"
+    )
+
+
+def _stacks_with(project: SpecProject, file: str) -> list[SpecStack]:
+    return [stack for stack in project.stacks() if stack.spec_file() == Path(file).resolve()]

@@ -1,0 +1,45 @@
+"""Turns what a failed Pulumi command printed into an error with a way out."""
+
+from collections.abc import Mapping
+
+from topologies.errors import Busy, ToolkitError, Unreachable
+from topologies.pulumi_cli.backend import WITHOUT_METADATA
+
+
+class NoStack(Unreachable):
+    """The backend has no stack of that name."""
+
+
+def error_of(text: str, stack: str, backend: str, environment: Mapping[str, str]) -> ToolkitError:
+    """The error for the output of a Pulumi command that failed before it began. `backend` is a URL without a login."""
+    text = " ".join(text.split())
+    if "incorrect passphrase" in text:
+        file = environment.get("PULUMI_CONFIG_PASSPHRASE_FILE")
+        given = f"PULUMI_CONFIG_PASSPHRASE_FILE={file}" if file else "PULUMI_CONFIG_PASSPHRASE"
+        return Unreachable(
+            f"stack {stack} was made with another passphrase than that of {given}; set PULUMI_CONFIG_PASSPHRASE or "
+            f"PULUMI_CONFIG_PASSPHRASE_FILE to the right one. If it is lost, forget the stack with `redis-topologies pulumi "
+            f"stack rm --force {stack}`, and bring it up again: data volumes stay"
+        )
+    if "passphrase must be set" in text:
+        return Unreachable(
+            f"Pulumi needs the passphrase of stack {stack}: set PULUMI_CONFIG_PASSPHRASE, or PULUMI_CONFIG_PASSPHRASE_FILE to "
+            "its file"
+        )
+    if "no stack named" in text:
+        return NoStack(f"there is no Pulumi stack {stack} in {backend}; `pulumi stack ls` lists those of your program")
+    if "currently locked" in text or "Another update is currently in progress" in text:
+        return Busy(f"another Pulumi process changes stack {stack}; wait until it has ended, then try again")
+    return _backend_error(text, stack, backend)
+
+
+def _backend_error(text: str, stack: str, backend: str) -> ToolkitError:
+    if "failed to load checkpoint: EOF" in text:
+        return Busy(
+            f"the state of stack {stack} is being written, or Pulumi was killed while it wrote it. Try again; if that does not "
+            f"help, delete the empty files *.attrs in the backend's folder. To prevent it, end the backend's URL with "
+            f"{WITHOUT_METADATA}"
+        )
+    if "could not open bucket" in text or "connection refused" in text or "no such host" in text:
+        return Unreachable(f"the Pulumi backend {backend} does not answer: {text}")
+    return ToolkitError(f"Pulumi failed on stack {stack}: {text or 'it gave no reason'}")

@@ -1,0 +1,194 @@
+"""Stacks that are declared in spec files, and deployed by the Pulumi program of this package."""
+
+import os
+import secrets
+import sys
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from topologies.errors import InvalidInput, UsageError
+from topologies.paths import state_folder
+from topologies.pulumi_cli.backend import local_backend
+from topologies.pulumi_cli.failures import NoStack
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.pulumi_cli.workspace import Workspace
+from topologies.security.rotation_phases import ROTATION_PREFIX, Rotations, config_key, parse
+from topologies.spec.fields.stack import Spec
+from topologies.spec.load import load_spec
+from topologies.spec.stack_name import STACK_NAME
+from topologies.stack.ownership import write_once
+from topologies.stack.recorded_owner import owner_of
+from topologies.stack.stack import Changes, Project, Stack
+from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KEY, SPECS, StackConfig, configured_stacks
+
+FOLDER_VARIABLE = "REDIS_TOPOLOGIES_PROJECT"
+PROGRAM_IMPORT = "from topologies.provision.program import run"
+BUILT_IN_FILES = {
+    "Pulumi.yaml": f"name: {PROJECT}\nruntime: python\nstackConfigDir: {GENERATED}\n",
+    "__main__.py": f"{PROGRAM_IMPORT}\n\nrun()\n",
+}
+
+
+def built_in_folder() -> Path:
+    return state_folder() / "project"
+
+
+def runs_spec_files(folder: Path) -> bool:
+    """Whether a folder has this package's Pulumi program: a checkout, or the built-in project."""
+    program = folder / "__main__.py"
+    return folder == built_in_folder() or (program.is_file() and PROGRAM_IMPORT.encode() in program.read_bytes())
+
+
+class SpecProject(Project):
+    """The Pulumi project in `root`.
+
+    A checkout has its specs in configs/. The built-in project is generated in the user's state folder, and its specs are
+    wherever the user keeps them.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+        self.is_built_in = not (root / SPECS).is_dir()
+        self.folder = Path.cwd() if self.is_built_in else root
+        self.spec_folder = Path.cwd() if self.is_built_in else root / SPECS
+        self._stacks: dict[str, SpecStack] = {}
+
+    @property
+    def variables(self) -> Mapping[str, str]:
+        return {FOLDER_VARIABLE: str(self.root)}
+
+    @cached_property
+    def workspace(self) -> Workspace:
+        """Creates what Pulumi needs. State is local and has a passphrase of this machine, unless the user names others."""
+        variables = {"PULUMI_SKIP_UPDATE_CHECK": "true"}
+        try:
+            if not os.environ.get("PULUMI_BACKEND_URL"):
+                variables["PULUMI_BACKEND_URL"] = local_backend(_private_folder("pulumi"))
+            if "PULUMI_CONFIG_PASSPHRASE" not in os.environ and not os.environ.get("PULUMI_CONFIG_PASSPHRASE_FILE"):
+                write_once(passphrase := _private_folder() / "passphrase", secrets.token_hex(32))
+                variables["PULUMI_CONFIG_PASSPHRASE_FILE"] = str(passphrase)
+            if self.is_built_in:
+                for name, text in BUILT_IN_FILES.items():
+                    write_once(_private_folder(self.root.name) / name, text)
+                variables["PULUMI_PYTHON_CMD"] = sys.executable
+        except OSError as error:
+            raise UsageError(
+                f"Pulumi's state cannot be kept in {state_folder()}: {error.strerror}; set XDG_STATE_HOME to a folder of yours"
+            ) from None
+        return Workspace(self.root, variables, any_version=not self.is_built_in)
+
+    def stack(self, name: str | None) -> "SpecStack":
+        if name is None:
+            return self._only_stack()
+        if not STACK_NAME.fullmatch(name):
+            raise UsageError(f"--stack is {name!r}, which is no stack name; use up to 40 lower-case letters, digits and hyphens")
+        return self._stacks.setdefault(name, SpecStack(name, self))
+
+    def stacks(self) -> list["SpecStack"]:
+        return [self.stack(name) for name in configured_stacks(self.root)]
+
+    def stacks_in(self, folder: Path) -> list["SpecStack"]:
+        """Those whose spec is in this folder or below it."""
+        return [stack for stack in self.stacks() if stack.spec_file().is_relative_to(folder.resolve())]
+
+    def _only_stack(self) -> "SpecStack":
+        """Whether a stack is up plays no part: a repeated `down` must never move on to the next one."""
+        stacks = self.stacks()
+        if len(stacks) == 1 or len(here := self.stacks_in(Path.cwd())) != 1:
+            here = stacks
+        if len(here) == 1:
+            return here[0]
+        if stacks:
+            raise UsageError(f"--stack is missing; there are these stacks: {', '.join(map(str, stacks))}")
+        raise UsageError(f"--stack is missing, and there is no stack yet; {self.how_to_begin()}")
+
+    def how_to_begin(self, name: str = "shop") -> str:
+        """What a user can do who has named no stack that exists."""
+        specs = () if self.is_built_in else (path.stem for path in self.spec_folder.glob("*.yaml"))
+        known = ", ".join(sorted({*configured_stacks(self.root), *specs}))
+        new = f"write a spec with `redis-topologies init {name}`, then run `redis-topologies up {name}.yaml`"
+        return f"use one of: {known}; or {new}" if known else new
+
+
+class SpecStack(Stack):
+    """A stack whose configuration names a spec file, and overrides single fields of it."""
+
+    project: SpecProject
+
+    def __init__(self, name: str, project: SpecProject) -> None:
+        super().__init__(name, project)
+        self.config = StackConfig(name, project.root)
+
+    @cached_property
+    def home(self) -> PulumiStack:
+        return PulumiStack(self.name, self.project.workspace)
+
+    @cached_property
+    def owner(self) -> str:
+        return self.config.settings().get(OWNER_KEY) or owner_of(self.name, self.home)
+
+    @property
+    def is_declared(self) -> bool:
+        """Whether it has a configuration or a spec, even if it was never up."""
+        return self.config.file.exists() or self.config.template.exists() or self.spec_file().exists()
+
+    def require_declared(self) -> None:
+        if not self.is_declared:
+            raise InvalidInput(f"there is no stack {self}; {self.project.how_to_begin(self.name)}")
+
+    def outputs(self) -> Mapping[str, Any]:
+        try:
+            return self.home.outputs
+        except NoStack:
+            raise self.missing() from None
+
+    def missing(self) -> NoStack:
+        remedy = f"run `redis-topologies up --stack {self}`" if self.is_declared else self.project.how_to_begin(self.name)
+        return NoStack(f"there is no stack {self} in {self.home.workspace.backend_name}; {remedy}")
+
+    def settings(self, changes: Changes | None = None) -> dict[str, str]:
+        """Its configuration, or the template of one, after `changes`."""
+        stored = self.config.settings() if self.config.file.exists() else self.config.template_settings()
+        return {key: value for key, value in {**stored, **(changes or {})}.items() if value is not None}
+
+    def spec_file(self, settings: Mapping[str, str] | None = None) -> Path:
+        named = (self.settings() if settings is None else settings).get(SPEC_KEY)
+        return (self.project.root / named if named else self.project.spec_folder / f"{self.name}.yaml").resolve()
+
+    def spec(self, changes: Changes | None = None) -> Spec:
+        return self.spec_by(self.settings(changes))
+
+    def spec_by(self, settings: Mapping[str, str]) -> Spec:
+        """The spec that these settings name. Files that it names are in the checkout, or else beside it."""
+        file = self.spec_file(settings)
+        if not self.project.is_built_in:
+            return load_spec(file, _overrides(settings), self.project.root)
+        spec = load_spec(file, _overrides(settings), file.parent)
+        if spec.tls.ca:  # Pulumi runs in another folder
+            absolute = spec.tls.model_copy(update={"ca": str(file.parent / Path(spec.tls.ca).expanduser())})
+            return spec.model_copy(update={"tls": absolute})
+        return spec
+
+    def overrides(self) -> dict[str, str]:
+        return _overrides(self.settings())
+
+    def override(self, changes: Changes) -> None:
+        self.home.configure({f"{PROJECT}:{path}": value for path, value in changes.items()})
+        vars(self).pop("owner", None)
+
+    def rotations(self) -> Rotations:
+        return parse(self.settings().get(config_key(self.name)), self.name)
+
+
+def _overrides(settings: Mapping[str, str]) -> dict[str, str]:
+    return {
+        key: value for key, value in settings.items() if key not in (SPEC_KEY, OWNER_KEY) and not key.startswith(ROTATION_PREFIX)
+    }
+
+
+def _private_folder(name: str = "") -> Path:
+    for folder in (state_folder(), state_folder() / name):
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    return folder

@@ -1,0 +1,138 @@
+"""`Project` and `Stack`: where stacks are declared, and one stack of it. `find_project.py` chooses the project of a command."""
+
+import os
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import Any
+
+from pydantic import ConfigDict, Field
+
+from topologies.errors import Unreachable, UsageError
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.security.rotation_phases import Rotations, config_key, parse
+from topologies.spec.fields.stack import Spec
+from topologies.stack.inventory import Access, parse_access
+from topologies.stack.lock import Locks
+from topologies.stack.stack_config import PROJECT
+
+Changes = Mapping[str, str | None]
+"""Overrides of a spec by the paths of their fields, as YAML. None removes an override."""
+
+
+class Project(ABC):
+    """Spec files, a user's own Pulumi program, or the saved outputs of one."""
+
+    folder: Path
+    """Where relative paths of its specs begin, and where reports go."""
+
+    @abstractmethod
+    def stack(self, name: str | None) -> "Stack":
+        """The stack that `--stack` names; without a name, the only one. Raises UsageError."""
+
+    @abstractmethod
+    def stacks(self) -> Sequence["Stack"]:
+        """The stacks that have been brought up, sorted by name."""
+
+    @property
+    @abstractmethod
+    def variables(self) -> Mapping[str, str]:
+        """Environment variables with which another command finds this project."""
+
+
+class Stack(ABC):
+    """A stack by its full name. What Pulumi knows of it is read once, and again after an update or after taking a lock."""
+
+    def __init__(self, name: str, project: Project) -> None:
+        self.name = name
+        self.project = project
+
+    def __str__(self) -> str:
+        return self.name
+
+    @property
+    @abstractmethod
+    def home(self) -> PulumiStack:
+        """The Pulumi stack that holds this one; a program's may hold several."""
+
+    @property
+    def resource_prefix(self) -> str:
+        """How the names of its Pulumi resources begin."""
+        return ""
+
+    @property
+    @abstractmethod
+    def owner(self) -> str:
+        """The owner id on its Docker objects."""
+
+    @abstractmethod
+    def outputs(self) -> Mapping[str, Any]:
+        """`inventory`, `credentials` and `connection`, as far as it has them."""
+
+    @abstractmethod
+    def spec(self, changes: Changes | None = None) -> Spec:
+        """What the next update would deploy, after `changes`. Raises InvalidInput."""
+
+    @abstractmethod
+    def overrides(self) -> dict[str, str]:
+        """The fields that its configuration sets over the declared spec."""
+
+    @abstractmethod
+    def override(self, changes: Changes) -> None:
+        """Store changes for this and every later update."""
+
+    @cached_property
+    def locks(self) -> Locks:
+        return Locks(self.name, self.home)
+
+    def access(self) -> "DeployedAccess":
+        """Its inventory and credentials. Raises Unreachable when it is not up."""
+        found = parse_access(dict(self.outputs()), self.name)
+        return DeployedAccess(inventory=found.inventory, credentials=found.credentials, origin=self)
+
+    def reread(self) -> "DeployedAccess":
+        """`access` after another process has changed the stack."""
+        self.home.forget()
+        return self.access()
+
+    def connection(self) -> dict[str, Any]:
+        """The output `connection`, which has everything that an application needs."""
+        if "connection" not in (found := self.outputs()):
+            raise Unreachable(f"the outputs of stack {self} have no `connection`; run `redis-topologies up --stack {self}`")
+        return dict(found["connection"])
+
+    def rotations(self) -> Rotations:
+        return parse(self.home.setting(f"{PROJECT}:{config_key(self.name)}"), self.name)
+
+    def store_rotations(self, rotations: Rotations) -> None:
+        """Keep them in the configuration; there is no secret in them."""
+        self.home.configure({f"{PROJECT}:{config_key(self.name)}": rotations.model_dump_json(exclude_defaults=True)})
+
+    def command(self, *arguments: str) -> tuple[list[str], dict[str, str]]:
+        """The command line and the environment that run `redis-topologies ARGUMENTS` on this stack in another process."""
+        words = [sys.executable, "-P", "-m", "topologies.commands", *arguments, "--stack", self.name]
+        return words, {**os.environ, **self.project.variables, **self.home.variables}
+
+
+class DeployedAccess(Access):
+    """An access that knows the stack that it was read from, so that operations can lock and update that."""
+
+    model_config = ConfigDict(arbitrary_types_allowed=True)
+
+    origin: Stack = Field(exclude=True, repr=False)
+
+
+def origin_of(access: Access) -> Stack:
+    """Raises UsageError for a throwaway stack."""
+    if isinstance(access, DeployedAccess):
+        return access.origin
+    raise UsageError(f"this needs Pulumi, and stack {access.inventory.stack} has none; use a stack from `redis-topologies up`")
+
+
+def locks_of(stack: Access | str) -> Locks:
+    """Those of a deployed stack are in its backend; those of a throwaway stack, or of a mere name, belong to this user."""
+    if isinstance(stack, DeployedAccess):
+        return stack.origin.locks
+    return Locks(stack if isinstance(stack, str) else stack.inventory.stack)
