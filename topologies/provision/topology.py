@@ -210,102 +210,143 @@ class Topology(pulumi.ComponentResource):
     def __init__(self, name: str, args: TopologyArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(COMPONENT_TYPE, name, None, opts)
         plan = args.plan
-        credentials = _credentials(args, self)
-        passwords, logins = credentials.passwords, credentials.logins
-        hosts = host_resources(plan, args.absent, credentials, self)
-        positions = {container: position for position, container in enumerate(args.existing, start=1)}
-        nodes = sorted(
-            (node for node in plan.replacement_order if node.docker_host in hosts),
-            key=lambda one: positions.get(one.container, 0),
+        base = _foundation(args, self)
+        containers = _nodes(args, base, self)
+        convergence = _convergence(args, base, containers, self)
+        _back_up(plan, base, convergence, self)
+        primary = published_primary(plan, base.stack, containers, convergence, self)
+        passwords = base.credentials.passwords
+        found = pulumi.Output.all(
+            base.image_id, convergence.version, base.ca, base.fingerprints, base.credentials.logins, primary
         )
-        first = next(iter(hosts.values()))
-        network = stack_network(plan, next(iter(hosts)), credentials, self)
-        ca, certificates = _certificates(args, self)
-        # Derived from a secret, and public all the same.
-        shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
-        files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
-            lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3])
-        )
-        of_agent, beside_nodes = _agent_files(plan, passwords, ca)
-        all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
-        # A carrier's labels tell the next update what this one was to reach, so a refused update must not replace it.
-        guards = [credentials] if args.existing else []
-        configurations = [config_files(plan, name, host, all_files, self, guards) for name, host in hosts.items()]
-
-        volumes = {node.name: data_volume(plan, node, self, hosts[node.docker_host].provider) for node in nodes}
-        before_nodes = [*configurations, *_closing(plan, args.existing, volumes, first.image.image_id, self)]
-
-        declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
-        temporary = [outputs.entry(node) for node in plan.surge]
-        # Once for all gates: `Output.all` makes an output of every single value in it.
-        stack: pulumi.Output[dict[str, Any]] = pulumi.Output.secret(
-            pulumi.Output.all(inventory=declared, credentials=passwords, surge=temporary, image=plan.image)
-        )
-        created: dict[str, docker.Container] = {}
-        # Missing nodes come first, all at once: an existing one may be replaced only when they are back.
-        missing: list[docker.Container] = []
-        previous: list[docker.Container] = []
-        at_gates = _at_gates(args, nodes, hosts, stack)
-        for node in nodes:
-            exists = node.container in positions
-            gate = Gate(
-                plan.resource_name(f"{node.name}-gate"),
-                node.name,
-                at_gates[node.name],
-                # A gate may start temporary replicas, which need their files.
-                [*configurations, *missing, *previous] if exists else [],
-                pulumi.ResourceOptions(parent=self, depends_on=[credentials]),
-            )
-            after = [*before_nodes, gate]
-            created[node.name] = node_container(plan, node, hosts[node.docker_host], network, volumes[node.name], after, self)
-            if exists:
-                previous = [created[node.name]]
-            else:
-                missing.append(created[node.name])
-        # Always in the same order: the convergence runs again when this list changes.
-        containers = [created[node.name] for node in plan.replacement_order if node.name in created]
-
-        convergence = Convergence(
-            plan.resource_name("convergence"),
-            {
-                "inventory": declared,
-                "credentials": pulumi.Output.secret(passwords),
-                "revisions": {
-                    "containers": [container.id for container in containers],
-                    "files": files.apply(digest),
-                },
-                # Leaving nodes are no resources any more. Pulumi deletes them last, after the convergence has emptied them.
-                "standing": {
-                    "leaving": [node.model_dump() for node in args.leaving],
-                    "shards": args.shards,
-                    "surge": temporary,
-                    **args.absence,
-                },
-                **({"pulumi_stack": args.pulumi_stack} if args.pulumi_stack else {}),
-            },
-            pulumi.ResourceOptions(parent=self, depends_on=containers),
-        )
-        _back_up(plan, hosts, network, of_agent, configurations, convergence, credentials, self)
-        primary = published_primary(plan, stack, containers, convergence, self)
-        self.inventory = pulumi.Output.all(first.image.image_id, convergence.version, ca, shown, logins, primary).apply(
-            lambda known: outputs.inventory(plan, *known)
-        )
-        last: pulumi.Resource = convergence
-        if plan.spec.restore_from is not None:
-            props: dict[str, Any] = {
-                "inventory": self.inventory,
-                "credentials": pulumi.Output.secret(passwords),
-                "source": plan.spec.restore_from.model_dump(mode="json"),
-            }
-            opts = pulumi.ResourceOptions(parent=self, depends_on=[convergence])
-            last = Restoration(plan.resource_name("restoration"), props, opts)
+        self.inventory = found.apply(lambda known: outputs.inventory(plan, *known))
+        last = _restoration(plan, self.inventory, passwords, convergence, self) or convergence
         _watch(plan, self.inventory, passwords, convergence, self)
         self.credentials = pulumi.Output.secret(passwords)
         # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
-        ready = pulumi.Output.all(passwords, ca, primary, last.urn)
+        ready = pulumi.Output.all(passwords, base.ca, primary, last.urn)
         self.connection = pulumi.Output.secret(ready.apply(lambda known: outputs.connection(plan, *known[:3])))
         self.network = last.urn.apply(lambda _urn: plan.network)
         self.register_outputs({"inventory": self.inventory, "credentials": self.credentials, "connection": self.connection})
+
+
+@dataclass(frozen=True)
+class _Foundation:
+    """What exists before any container starts.
+
+    `configurations` copy `files` to each Docker host. `declared` is the inventory without what only running servers can tell.
+    `stack` is a secret with that and the passwords, as gates need it.
+    """
+
+    credentials: Credentials
+    hosts: Mapping[str, HostResources]
+    network: docker.Network
+    ca: pulumi.Output[str]
+    fingerprints: pulumi.Output[dict[str, str]]
+    files: pulumi.Output[dict[str, str]]
+    agent_files: pulumi.Output[dict[str, str]]
+    configurations: Sequence[pulumi.Resource]
+    declared: pulumi.Output[dict[str, Any]]
+    stack: pulumi.Output[dict[str, Any]]
+
+    @property
+    def image_id(self) -> pulumi.Output[str]:
+        return next(iter(self.hosts.values())).image.image_id
+
+
+def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
+    plan = args.plan
+    credentials = _credentials(args, parent)
+    passwords, logins = credentials.passwords, credentials.logins
+    hosts = host_resources(plan, args.absent, credentials, parent)
+    network = stack_network(plan, next(iter(hosts)), credentials, parent)
+    ca, certificates = _certificates(args, parent)
+    # Derived from a secret, and public all the same.
+    shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
+    files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
+        lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3])
+    )
+    of_agent, beside_nodes = _agent_files(plan, passwords, ca)
+    all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
+    # A carrier's labels tell the next update what this one was to reach, so a refused update must not replace it.
+    guards = [credentials] if args.existing else []
+    configurations = [config_files(plan, name, host, all_files, parent, guards) for name, host in hosts.items()]
+    declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
+    # Once for all gates: `Output.all` makes an output of every single value in it.
+    stack = pulumi.Output.all(inventory=declared, credentials=passwords, surge=_surge(plan), image=plan.image)
+    return _Foundation(
+        credentials, hosts, network, ca, shown, files, of_agent, configurations, declared, pulumi.Output.secret(stack)
+    )
+
+
+def _surge(plan: Plan) -> list[dict[str, Any]]:
+    return [outputs.entry(node) for node in plan.surge]
+
+
+def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> list[docker.Container]:
+    """Volume, gate and container of each node. Missing nodes start first, all at once; existing ones follow one by one."""
+    plan, hosts = args.plan, base.hosts
+    positions = {container: position for position, container in enumerate(args.existing, start=1)}
+    reachable = [node for node in plan.replacement_order if node.docker_host in hosts]
+    nodes = sorted(reachable, key=lambda node: positions.get(node.container, 0))
+    volumes = {node.name: data_volume(plan, node, parent, hosts[node.docker_host].provider) for node in nodes}
+    before_nodes = [*base.configurations, *_closing(plan, args.existing, volumes, base.image_id, parent)]
+    at_gates = _at_gates(args, nodes, hosts, base.stack)
+    created: dict[str, docker.Container] = {}
+    missing: list[docker.Container] = []
+    previous: list[docker.Container] = []
+    for node in nodes:
+        exists = node.container in positions
+        gate = Gate(
+            plan.resource_name(f"{node.name}-gate"),
+            node.name,
+            at_gates[node.name],
+            # A gate may start temporary replicas, which need their files.
+            [*base.configurations, *missing, *previous] if exists else [],
+            pulumi.ResourceOptions(parent=parent, depends_on=[base.credentials]),
+        )
+        after = [*before_nodes, gate]
+        created[node.name] = node_container(plan, node, hosts[node.docker_host], base.network, volumes[node.name], after, parent)
+        if exists:
+            previous = [created[node.name]]
+        else:
+            missing.append(created[node.name])
+    # Always in the same order: the convergence runs again when this list changes.
+    return [created[node.name] for node in reachable]
+
+
+def _convergence(
+    args: TopologyArgs, base: _Foundation, containers: Sequence[docker.Container], parent: pulumi.Resource
+) -> Convergence:
+    props = {
+        "inventory": base.declared,
+        "credentials": pulumi.Output.secret(base.credentials.passwords),
+        "revisions": {"containers": [container.id for container in containers], "files": base.files.apply(digest)},
+        # Leaving nodes are no resources any more. Pulumi deletes them last, after the convergence has emptied them.
+        "standing": {
+            "leaving": [node.model_dump() for node in args.leaving],
+            "shards": args.shards,
+            "surge": _surge(args.plan),
+            **args.absence,
+        },
+        **({"pulumi_stack": args.pulumi_stack} if args.pulumi_stack else {}),
+    }
+    opts = pulumi.ResourceOptions(parent=parent, depends_on=list(containers))
+    return Convergence(args.plan.resource_name("convergence"), props, opts)
+
+
+def _restoration(
+    plan: Plan,
+    inventory: pulumi.Output[dict[str, Any]],
+    passwords: pulumi.Output[dict[str, str]],
+    convergence: pulumi.Resource,
+    parent: pulumi.Resource,
+) -> Restoration | None:
+    source = plan.spec.restore_from
+    if source is None:
+        return None
+    props = {"inventory": inventory, "credentials": pulumi.Output.secret(passwords), "source": source.model_dump(mode="json")}
+    return Restoration(plan.resource_name("restoration"), props, pulumi.ResourceOptions(parent=parent, depends_on=[convergence]))
 
 
 def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
@@ -373,28 +414,19 @@ def _closing(
     return [Closing(plan.resource_name("closing"), inputs, pulumi.ResourceOptions(parent=parent))]
 
 
-def _back_up(
-    plan: Plan,
-    hosts: Mapping[str, HostResources],
-    network: docker.Network,
-    files: pulumi.Output[dict[str, str]],
-    configurations: Sequence[pulumi.Resource],
-    convergence: pulumi.Resource,
-    guard: pulumi.Resource,
-    parent: pulumi.Resource,
-) -> None:
+def _back_up(plan: Plan, base: _Foundation, convergence: pulumi.Resource, parent: pulumi.Resource) -> None:
     """Start the backup agent, if the spec needs one."""
     if not plan.spec.backup.needs_agent:
         return
     from topologies.provision.backup_agent import backup_agent  # noqa: PLC0415 - slow, and not every stack has one
 
     # An agent that archives reads the nodes' volumes, and starts when the servers write their files as declared.
-    after = [*configurations, convergence] if plan.spec.backup.point_in_time else configurations
-    backup_agent(plan, network, files, after, guard, parent)
+    after = [*base.configurations, convergence] if plan.spec.backup.point_in_time else base.configurations
+    backup_agent(plan, base.network, base.agent_files, after, base.credentials, parent)
     if plan.file_server_port:
         from topologies.provision.file_servers import file_servers  # noqa: PLC0415
 
-        file_servers(plan, hosts, after, parent)
+        file_servers(plan, base.hosts, after, parent)
 
 
 def _watch(
