@@ -5,11 +5,13 @@ acknowledged writes were lost in a trial. So writes are paused, the replicas cat
 is confirmed. In a cluster the server does this itself (CLUSTER FAILOVER), but its OK means accepted, not done.
 """
 
+import logging
 import math
 import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
+from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.health.observation import NodeState, Observation, look
 from topologies.health.shards import live_shard_of, live_shards
@@ -29,6 +31,8 @@ INFO_MS, ORDINARY_INFO_MS = 1_000, 10_000
 CONFIRM_SECONDS = 15.0
 PREFERRED, ORDINARY = "1", "100"
 """replica-priority: sentinels promote the lowest number; 100 is the server's default. Never 0, which forbids promotion."""
+
+log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
@@ -244,6 +248,7 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         _await(lambda: any(_is_primary(fleet, node) for node in others), CONFIRM_SECONDS, "a new primary")
         new = next(node for node in others if _is_primary(fleet, node))
         if old is not None:
+            _release_endpoints(fleet, inventory, switch, new)
             _follow(fleet, old, new)  # sentinels would do so only after four publish periods, about 10 s
             if planned:
                 _resume_writes(fleet, old)  # it refuses writes now, so waiting clients look for the new primary
@@ -356,6 +361,7 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
         if old is not None and not switch.takeover:
             _await_in_sync(fleet, old, [switch.to])
         _send(fleet, switch.to, "REPLICAOF", "NO", "ONE")
+        _release_endpoints(fleet, inventory, switch, switch.to)
         others = [node for node in inventory.data_nodes if node != switch.to]
         for node in sorted(others, key=lambda node: node != old):  # the old primary first, and at once: else there are two
             _follow(fleet, node, switch.to)
@@ -364,6 +370,16 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
         if old is not None:
             _resume_writes(fleet, old)
     return _confirm(fleet, switch, switch.to)
+
+
+def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: NodeEntry) -> None:
+    """A failure is only logged: `new` has been promoted, so the old primary must be demoted in any case."""
+    if not inventory.endpoints or switch.old is None or switch.takeover:
+        return
+    try:
+        release_endpoints(fleet.links[switch.old.name], fleet.links[new.name])
+    except ToolkitError as error:
+        log.warning("clients of the endpoint may be told READONLY for a moment: %s", error)
 
 
 def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry) -> None:

@@ -18,7 +18,7 @@ from topologies.stack.stack import Stack
 CLIENT_HINTS = {
     "standalone": "any client works",
     "replication": "a switchover changes the address; ask again, or let the client find the primary among the nodes",
-    "sentinel": "use a client with Sentinel support",
+    "sentinel": "use a client with Sentinel support, or add `endpoint: {}` to the spec",
     "cluster": "use a cluster client",
 }
 
@@ -48,11 +48,12 @@ def main(
 def current_connection(stack: Stack, user: str) -> dict[str, Any]:
     """The stack output `connection` for a user. Replication clients cannot look up the primary, so the nodes are asked for it."""
     connection = stack.connection()
-    if user == connection["username"] and connection["topology"] != "replication":
+    names_a_node = connection["topology"] == "replication" and "read_url" not in connection["host"]
+    if user == connection["username"] and not names_a_node:
         return connection
     access = stack.access()
     password = access.credentials.password(user)
-    if connection["topology"] == "replication":
+    if names_a_node:
         connection = with_primary(connection, access.inventory, primary_name(access))
     if user == connection["username"]:
         return connection
@@ -65,9 +66,11 @@ def summary(connection: Mapping[str, Any], side: str) -> str:
     client = CLIENT_HINTS[connection["topology"]]
     if connection[side].get("address_remap") and connection["topology"] in ("sentinel", "cluster"):
         client += f", and give it {side}.address_remap from --json"
-    network = connection["network"]
+    network, urls = connection["network"], {"url": url_of(connection, side)}
+    if "read_url" in connection[side]:
+        urls["read_url"], client = connection[side]["read_url"], "any client works; the endpoint follows failovers"
     rows = {
-        "url": url_of(connection, side).replace(f":{quote(connection['password'], safe='')}@", ":***@"),
+        **{name: url.replace(f":{quote(connection['password'], safe='')}@", ":***@") for name, url in urls.items()},
         "password": "printed by --url, --env and --json",
         "from": f"containers in the Docker network {network}"
         if side == "inside"

@@ -18,6 +18,7 @@ from topologies.converge.replication import decide_replication
 from topologies.converge.restart_order import is_copying
 from topologies.converge.sentinels import decide_sentinels
 from topologies.converge.silent_nodes import SilentNodes
+from topologies.endpoint.readiness import await_endpoints
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
 from topologies.health.drift import settings_drift
 from topologies.health.observation import Observation, look
@@ -103,6 +104,7 @@ def converge(
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)
         observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation)
+    await_endpoints(access, report)
     for problem in find_problems(observation, access.inventory):  # what only the user can settle
         if problem.kind == "closed" and _is_restored_next(observation, access.inventory):
             continue

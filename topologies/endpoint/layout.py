@@ -5,7 +5,7 @@ from topologies.plan.nodes import Plan
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.endpoint_entry import EndpointEntry, Listener, Purpose
 
-OCTET = 250
+OCTET = 253
 """Last part of the address on a single Docker engine. On several hosts Docker chooses the addresses."""
 LISTENERS: tuple[tuple[Purpose, int, int], ...] = (("write", DATA_PORT, 1), ("read", DATA_PORT + 2, 2))
 """Purpose, port, and offset of the published port from `port_base`. As on nodes, TLS has the next port."""
@@ -24,7 +24,7 @@ def planned_endpoints(plan: Plan) -> tuple[EndpointEntry, ...]:
     return tuple(_entry(plan, host) for host in plan.docker_hosts if host not in drained)
 
 
-def certified_names(plan: Plan) -> list[str]:
+def endpoint_names(plan: Plan) -> list[str]:
     """The names of the endpoint, which every data node needs in its certificate because TLS passes through."""
     names = (name for entry in planned_endpoints(plan) for name in (entry.dns_name, entry.address, entry.host))
     return [name for name in dict.fromkeys(names) if name]

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from topologies.endpoint.layout import endpoint_names
 from topologies.plan.nodes import Plan, PlannedNode
 
 LOOPBACK = "127.0.0.1"
@@ -27,4 +28,5 @@ def certified_names(plan: Plan) -> dict[str, list[str]]:
 def _names(plan: Plan, node: PlannedNode) -> list[str]:
     published = [node.host] if plan.spec.network.publish else []
     announced = [plan.spec.network.announce] if plan.spec.network.announce else []
-    return list(dict.fromkeys([node.announced_address, LOOPBACK, *published, node.name, node.container, "localhost", *announced]))
+    own = [node.announced_address, LOOPBACK, *published, node.name, node.container, "localhost", *announced]
+    return list(dict.fromkeys(own if node.is_sentinel else own + endpoint_names(plan)))

@@ -4,6 +4,7 @@ import math
 from collections.abc import Callable, Mapping
 from typing import Any, get_args
 
+from topologies.endpoint.layout import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
 from topologies.security.acl_rules import data_node_rules, sentinel_rules
@@ -11,6 +12,7 @@ from topologies.spec.default_objectives import policy_of
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.fields.stack import Spec
 from topologies.spec.user_names import APPLICATION_USER
+from topologies.stack.endpoint_entry import EndpointEntry, Purpose
 from topologies.stack.inventory import SCHEMA_VERSION, Inventory
 
 CONNECT_SECONDS = 1
@@ -73,6 +75,7 @@ def inventory(
         "ca": ca,
         "network": {"name": plan.network, "subnet": plan.subnet},
         "nodes": [entry(node) | ({"certificate": shown[node.name]} if node.name in shown else {}) for node in plan.nodes],
+        **({"endpoints": [found.model_dump(mode="json") for found in planned_endpoints(plan)]} if spec.endpoint else {}),
         "replicas": spec.replica_count,
         "sentinel": {
             "service": spec.sentinel.service,
@@ -125,7 +128,7 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
     """URLs and settings for applications, inside the stack's network and on the host; includes a password.
 
     With TLS they lead to the encrypted ports, and `ca` has the certificates for checking the servers. `plaintext` has the other
-    ports as long as they are open. The `url` leads to the node called `primary`, by default to the first one.
+    ports as long as they are open. The `url` leads to the endpoint, or else to the node called `primary` (default: the first).
     """
     password = passwords[APPLICATION_USER]
     user, name = "" if plan.spec.password_only_login else APPLICATION_USER, plan.spec.network.announce
@@ -149,10 +152,10 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
 
     def sides(inside: Any, outside: Any, scheme: str) -> dict[str, Any]:
         """How to connect from containers in the stack's network, and from the host. Both reach what nodes announce elsewhere."""
-        within = _remap(plan, inside)
+        within, login = _remap(plan, inside), f"{scheme}://{user}:{password}"
         return {
-            "inside": {**side(inside, scheme), **({"address_remap": within} if within else {})},
-            "host": {**side(outside, scheme), "address_remap": _remap(plan, outside)},
+            "inside": side(inside, scheme) | _endpoint_urls(plan, login, True) | ({"address_remap": within} if within else {}),
+            "host": side(outside, scheme) | _endpoint_urls(plan, login, False) | {"address_remap": _remap(plan, outside)},
         }
 
     plain = sides(
@@ -176,6 +179,18 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
         **({**encrypted, "ca": ca} if tls.is_on else plain),
         **({"plaintext": plain} if tls.mode == "preferred" else {}),
     }
+
+
+def _endpoint_urls(plan: Plan, login: str, in_network: bool) -> dict[str, Any]:
+    """`url` and `read_url`; none without an endpoint. Outside the network, each of several Docker hosts has its own."""
+
+    def urls(found: EndpointEntry) -> dict[str, str]:
+        write, read = (found.reach(purpose, in_network, tls=login.startswith("rediss")) for purpose in get_args(Purpose))
+        return {"url": "{}@{}:{}/0".format(login, *write), "read_url": "{}@{}:{}/0".format(login, *read)}
+
+    by_host = {found.docker_host: urls(found) for found in planned_endpoints(plan)}
+    first = next(iter(by_host.values()), {})
+    return {**first, "endpoints": by_host} if first and plan.spec.hosts and not in_network else first
 
 
 def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:

@@ -45,7 +45,8 @@ def deployed_objects(resources: Iterable[Mapping[str, Any]]) -> Iterator[Deploye
             continue
         inputs = resource.get("inputs", {})
         labels = {label["label"]: label["value"] for label in inputs.get("labels") or ()}
-        attachments = (Attachment(one["name"], one["ipv4Address"]) for one in inputs.get("networksAdvanced") or ())
+        networks = inputs.get("networksAdvanced") or ()
+        attachments = (Attachment(network["name"], network["ipv4Address"]) for network in networks if network.get("ipv4Address"))
         engine = engines.get(resource.get("provider", ""))
         yield DeployedObject(
             kind=kind,

@@ -28,8 +28,8 @@ def published_primary(
     convergence: pulumi.Resource,
     parent: pulumi.Resource,
 ) -> pulumi.Output[str]:
-    """The name of that node; empty for other topologies. `stack` is a secret with `inventory` and `credentials`."""
-    if plan.spec.topology != "replication":
+    """The name of that node; empty for other topologies and with an endpoint. `stack` has `inventory` and `credentials`."""
+    if plan.spec.topology != "replication" or plan.spec.endpoint:
         return pulumi.Output.from_input("")
     props = {
         "stack": stack.apply(json.dumps),

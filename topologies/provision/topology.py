@@ -18,6 +18,7 @@ import pulumi
 import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
+from topologies.endpoint.layout import planned_endpoints
 from topologies.plan import outputs
 from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import stack_files
@@ -33,6 +34,7 @@ from topologies.providers import (
 )
 from topologies.provision.config_volume import config_files, digest
 from topologies.provision.docker_hosts import HostResources, delayed, host_resources, stack_network
+from topologies.provision.endpoint import endpoint_containers
 from topologies.provision.node_container import container_revision, data_volume, node_container
 from topologies.provision.primary import published_primary
 from topologies.security.acl_rules import user_names
@@ -164,8 +166,9 @@ class TopologyArgs:
 
     @property
     def absence(self) -> dict[str, list[str]]:
-        """Absent hosts with nodes as an input, which ordinary updates do not have."""
-        hosts = self.plan.hosts_with_nodes(self.absent)
+        """Absent hosts with nodes or an endpoint as an input, which ordinary updates do not have."""
+        with_endpoint = {entry.docker_host for entry in planned_endpoints(self.plan)}.intersection(self.absent)
+        hosts = sorted(with_endpoint.union(self.plan.hosts_with_nodes(self.absent)))
         return {"absent": hosts} if hosts else {}
 
     def at_gate(self, node: PlannedNode, later: Sequence[PlannedNode], stack: Mapping[str, Any]) -> str:
@@ -212,7 +215,8 @@ class Topology(pulumi.ComponentResource):
         plan = args.plan
         base = _foundation(args, self)
         containers = _nodes(args, base, self)
-        convergence = _convergence(args, base, containers, self)
+        endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self)
+        convergence = _convergence(args, base, [*containers, *endpoints], self)
         _back_up(plan, base, convergence, self)
         primary = published_primary(plan, base.stack, containers, convergence, self)
         passwords = base.credentials.passwords

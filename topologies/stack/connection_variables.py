@@ -8,16 +8,16 @@ from urllib.parse import quote, urlsplit
 def with_login(section: Mapping[str, Any], user: str, password: str) -> dict[str, Any]:
     """A section of the output with another login in every URL."""
     changed = {name: with_login(item, user, password) if isinstance(item, Mapping) else item for name, item in section.items()}
-    if "url" in section:
-        url = urlsplit(section["url"])
-        changed["url"] = url._replace(netloc=f"{_login(user, password)}@{url.netloc.rpartition('@')[2]}").geturl()
+    for name in section.keys() & {"url", "read_url"}:
+        url = urlsplit(section[name])
+        changed[name] = url._replace(netloc=f"{_login(user, password)}@{url.netloc.rpartition('@')[2]}").geturl()
     return changed
 
 
 def url_of(connection: Mapping[str, Any], side: str) -> str:
-    """The URL. Under Sentinel it names the sentinels, because the primary's address changes with every failover."""
+    """The URL. Under Sentinel without an endpoint it names the sentinels: the primary's address changes with every failover."""
     addresses = connection[side]
-    if "sentinels" not in addresses:
+    if "url" in addresses:
         return str(addresses["url"])
     scheme = "rediss+sentinel" if "ca" in connection else "redis+sentinel"
     login = _login("" if connection.get("password_only_login") else connection["username"], connection["password"])
@@ -34,10 +34,13 @@ def variables(connection: Mapping[str, Any], side: str) -> dict[str, str]:
         "REDIS_TLS": "true" if "ca" in connection else "false",
         "REDIS_NETWORK": connection["network"],
     }
+    if "read_url" in addresses:
+        found["REDIS_READ_URL"] = addresses["read_url"]
+    if "url" in addresses:
+        url = urlsplit(addresses["url"])
+        found |= {"REDIS_HOST": str(url.hostname), "REDIS_PORT": str(url.port)}
     if "sentinels" in addresses:
         return found | {"REDIS_SENTINELS": _joined(addresses["sentinels"]), "REDIS_SENTINEL_SERVICE": addresses["service"]}
-    url = urlsplit(addresses["url"])
-    found |= {"REDIS_HOST": str(url.hostname), "REDIS_PORT": str(url.port)}
     nodes = addresses.get("startup_nodes") or addresses.get("nodes")
     return found | {"REDIS_NODES": _joined(nodes)} if nodes else found
 

@@ -1,0 +1,44 @@
+"""Finds out where an endpoint leads, by connecting through it as a client does."""
+
+from collections.abc import Iterator
+
+import redis
+
+from topologies.health.observation import Observation
+from topologies.health.problem_types import PlainProblem, Problem
+from topologies.servers.connect import open_client
+from topologies.servers.node_connections import IDENTITY_PARAMETER, identity
+from topologies.stack.endpoint_entry import EndpointEntry, Purpose
+from topologies.stack.inventory import Access
+
+ENDPOINT = "endpoint"
+"""The kind of problem; part of the `--json` output."""
+
+
+def node_behind(access: Access, entry: EndpointEntry, purpose: Purpose = "write") -> str | None:
+    """The node that a new connection reaches; None for a server that is not of this stack. Raises redis.RedisError."""
+    inventory, password = access.inventory, access.credentials.password("admin")
+    with open_client(entry.reach(purpose), "admin", password, ca=inventory.ca, decode_responses=True) as client:
+        reply: object = client.config_get(IDENTITY_PARAMETER)
+    title = str(reply.get(IDENTITY_PARAMETER, "")).split() if isinstance(reply, dict) else []
+    return next((node.name for node in inventory.data_nodes if identity(inventory.stack, node.name) in title), None)
+
+
+def misrouting(access: Access, entry: EndpointEntry, primary: str) -> str | None:
+    """What is wrong when an endpoint does not lead writes to `primary`."""
+    where = "{} at {}:{}".format(entry.name, *entry.reach("write"))
+    try:
+        found = node_behind(access, entry)
+    except redis.TimeoutError:
+        return f"{where} leads nowhere, but {primary} is primary; `docker logs {entry.container}` tells why"
+    except redis.RedisError as error:
+        return f"{where} does not serve clients: {error}"
+    return None if found == primary else f"{where} leads to {found or 'another server'}, but {primary} is primary"
+
+
+def endpoint_problems(access: Access, observation: Observation) -> Iterator[Problem]:
+    """Endpoints that do not lead to the primary. Without exactly one, the nodes have the problem."""
+    primaries = [node.name for node in observation.nodes if node.is_primary]
+    for entry in access.inventory.endpoints if len(primaries) == 1 else ():
+        if problem := misrouting(access, entry, primaries[0]):
+            yield PlainProblem(ENDPOINT, (entry.name,), problem)

@@ -1,0 +1,39 @@
+"""The last step of the convergence: every endpoint runs, and leads to the primary."""
+
+from docker.errors import NotFound
+
+from topologies.endpoint.probe import endpoint_problems
+from topologies.errors import CheckFailed
+from topologies.health.observation import observe
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.revival import OWNER_LABEL, revive
+from topologies.progress import Report
+from topologies.stack.endpoint_entry import EndpointEntry
+from topologies.stack.inventory import Access, Inventory
+from topologies.waiting import wait_until
+
+READY_SECONDS = 30.0
+
+
+def await_endpoints(access: Access, report: Report) -> None:
+    """Start endpoints that were stopped or paused, and wait for them. Raises CheckFailed."""
+    if not access.inventory.endpoints:
+        return
+    for entry in access.inventory.endpoints:
+        _revive(access.inventory, entry, report)
+
+    def problems() -> str:
+        return "; ".join(problem.text for problem in endpoint_problems(access, observe(access)))
+
+    wait_until("the endpoint", problems, READY_SECONDS)
+
+
+def _revive(inventory: Inventory, entry: EndpointEntry, report: Report) -> None:
+    api = docker_client(inventory.engine_address(entry.docker_host)).api
+    try:
+        found = api.inspect_container(entry.container)
+    except NotFound:
+        remedy = f"`redis-topologies up --stack {inventory.stack}` puts it back"
+        raise CheckFailed(f"the container {entry.container} is gone; {remedy}") from None
+    if found["Config"]["Labels"].get(OWNER_LABEL) == inventory.owner and (problem := revive(api, found, None, report)):
+        raise CheckFailed(problem)
