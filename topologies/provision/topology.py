@@ -29,7 +29,6 @@ from topologies.providers import (
     ConvergenceProvider,
     CredentialsProvider,
     GateProvider,
-    MonitoringProvider,
     RestorationProvider,
 )
 from topologies.provision.config_volume import config_files, digest
@@ -125,13 +124,6 @@ class Restoration(Resource, module="redis", name="Restoration"):
         super().__init__(RestorationProvider(), name, {**props, "outcome": None}, opts)
 
 
-class Monitoring(Resource, module="redis", name="Monitoring"):
-    """The stack's place in the monitoring container, which all stacks of a Docker engine share."""
-
-    def __init__(self, name: str, stack: str, registration: pulumi.Output[str], opts: pulumi.ResourceOptions) -> None:
-        super().__init__(MonitoringProvider(), name, {"stack": stack, "registration": registration}, opts)
-
-
 @dataclass(frozen=True)
 class TopologyArgs:
     """`existing` are containers that exist already, in the order in which they are replaced; new ones start at once.
@@ -225,7 +217,10 @@ class Topology(pulumi.ComponentResource):
         )
         self.inventory = found.apply(lambda known: outputs.inventory(plan, *known))
         last = _restoration(plan, self.inventory, passwords, convergence, self) or convergence
-        _watch(plan, self.inventory, passwords, convergence, self)
+        if plan.spec.monitoring is not None:
+            from topologies.provision.monitoring import watch  # noqa: PLC0415 - slow, and not every stack is monitored
+
+            watch(plan, plan.spec.monitoring, base.hosts, self.inventory, passwords, convergence, self)
         self.credentials = pulumi.Output.secret(passwords)
         # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
         ready = pulumi.Output.all(passwords, base.ca, primary, last.urn)
@@ -431,28 +426,6 @@ def _back_up(plan: Plan, base: _Foundation, convergence: pulumi.Resource, parent
         from topologies.provision.file_servers import file_servers  # noqa: PLC0415
 
         file_servers(plan, base.hosts, after, parent)
-
-
-def _watch(
-    plan: Plan,
-    inventory: pulumi.Output[dict[str, Any]],
-    passwords: pulumi.Output[dict[str, str]],
-    convergence: pulumi.Resource,
-    parent: pulumi.Resource,
-) -> None:
-    """Register the stack with the monitoring, if its spec asks for that."""
-    monitoring = plan.spec.monitoring
-    if monitoring is None:
-        return
-    from topologies.monitoring.operations import Note  # noqa: PLC0415 - not every stack is monitored
-    from topologies.monitoring.registration import registration  # noqa: PLC0415
-
-    if not pulumi.runtime.is_dry_run():
-        Note.until_exit(plan.stack, "up")
-    known = pulumi.Output.all(inventory, passwords)
-    watched = known.apply(lambda outputs: registration(outputs[0], outputs[1], monitoring))
-    opts = pulumi.ResourceOptions(parent=parent, depends_on=[convergence])
-    Monitoring(plan.resource_name("monitoring"), plan.stack, pulumi.Output.secret(watched), opts)
 
 
 def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.Output[str], pulumi.Output[dict[str, str]]]:
