@@ -28,6 +28,7 @@ def endpoint_description(plan: Plan, entry: EndpointEntry) -> ContainerDescripti
         mounts=[Mount(plan.config_volume, CONFIG)],
         network=plan.network,
         address=entry.address or None,
+        aliases=[entry.dns_name] if entry.container != entry.dns_name else [],
         ports=[Port(inside, outside, entry.host) for inside, outside in entry.published.items()],
         memory_mib=MEMORY_MIB,
         ulimits={"nofile": plan.spec.limits.files},

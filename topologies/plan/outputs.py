@@ -162,7 +162,9 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
         within, login = _remap(plan, inside), f"{scheme}://{user}:{password}"
         return {
             "inside": side(inside, scheme) | _endpoint_urls(plan, login, True) | ({"address_remap": within} if within else {}),
-            "host": side(outside, scheme) | _endpoint_urls(plan, login, False) | {"address_remap": _remap(plan, outside)},
+            "host": side(outside, scheme)
+            | _endpoint_urls(plan, login, False)
+            | {"address_remap": {} if name else _remap(plan, outside)},
         }
 
     plain = sides(
