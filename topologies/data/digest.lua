@@ -4,16 +4,18 @@
 --   scan   cursor                   keys that SCAN finds, until the time is used up
 --   keys   key ...                  these keys
 --   part   kind, key, position, n   a part of one large key; of a vector set the elements that follow as further arguments
--- scan and keys answer {next cursor, records, keys left over, large keys, opaque}. A record is the 40 hex digits of a key's hash
+-- scan and keys answer {next cursor, records, keys left over, large keys, opaque keys}. A record is the 40 hex digits of a key's hash
 -- and a letter: "-" without expiry, else "A" and the number of boundaries that are not later. A field with an expiry of its own is a
--- record too, with a small letter. A large key is {key, type, expiry}.
+-- record too, with a small letter. A large key is {key, type, expiry}. Each opaque key has two records there: with and without its value.
 -- part answers {next position ("" at the end), sum of the hashes of its elements, number of elements, records of fields, 1 when there
 -- were fields without an expiry, the latest expiry of the others or -1}.
--- Every answer ends in the processor time that it took, in microseconds; -1 where scripts cannot tell.
+-- Every answer ends in 1 when it met a pending entry without a consumer, and in the CPU time that it took, in microseconds; -1 where
+-- scripts cannot tell.
 local sub, format, floor, sha1, call = string.sub, string.format, math.floor, redis.sha1hex, redis.call
 local mode, db, fields_expire, allowed = ARGV[1], ARGV[2], ARGV[3] == '1', tonumber(ARGV[4]) / 1000
 
 local CHUNK = 65536       -- bytes of a string that are hashed together
+local END_OF_CHUNK = tostring(CHUNK - 1)
 local ELEMENTS = 512      -- a collection of more elements is large,
 local BYTES = 131072      -- or one that takes more memory
 local VECTORS = 32        -- and a vector set of more elements
@@ -36,20 +38,29 @@ end
 
 -- The answer with the processor time that it took. What scripts leave behind is freed after large elements: Redis 8 counts it as
 -- memory, so a server would refuse writes, or evict keys, until other scripts free it. Lua's own buffer shrinks by half each time.
-local heap = collectgarbage('count')
+local heap, has_unowned = collectgarbage('count'), false
 local function answer(...)
   local values = {...}
   for _ = 1, 10 do
     if collectgarbage('count') < heap + 1024 then break end
     collectgarbage()
   end
+  values[#values + 1] = has_unowned and 1 or 0
   values[#values + 1] = has_clock and floor((clock() - began) * 1e6) or -1
   return values
 end
 
+-- Lua writes numbers slowly, so each length is written once.
+local LENGTH = setmetatable({}, {__index = function(known, length)
+  known[length] = length .. ':'
+  return known[length]
+end})
+
 local function frame(text)
-  return #text .. ':' .. text
+  return LENGTH[#text] .. text
 end
+
+local framed_db = frame(db)
 
 local function integer(number)
   return format('%.0f', number)
@@ -69,18 +80,34 @@ local function carry()
   a, added = a % LIMB, 0
 end
 
-local function add(text)
-  local hash = sha1(text)
+local function add_hash(hash)
   a = a + tonumber(sub(hash, 1, 10), 16)
   b = b + tonumber(sub(hash, 11, 20), 16)
   c = c + tonumber(sub(hash, 21, 30), 16)
   d = d + tonumber(sub(hash, 31, 40), 16)
   added = added + 1
   if added == 4096 then carry() end
+end
+
+-- Most keys are short strings, whose one hash is their sum: it waits here, and needs no arithmetic unless another follows.
+local only, several = nil, false
+
+local function add(text)
+  local hash = sha1(text)
   estimate = estimate + #text * BYTE + ELEMENT
+  if not (only or several) then
+    only = hash
+    return
+  end
+  if only then add_hash(only) end
+  only, several = nil, true
+  add_hash(hash)
 end
 
 local function total()
+  local single = only
+  only, several = nil, false
+  if single then return single end
   carry()
   local sum = format('%010x%010x%010x%010x', a, b, c, d)
   a, b, c, d = 0, 0, 0, 0
@@ -89,7 +116,7 @@ end
 
 local boundaries = {}
 for word in string.gmatch(ARGV[5], '%S+') do boundaries[#boundaries + 1] = tonumber(word) end
-local records, left_over, large, opaque = {}, {}, {}, 0
+local records, left_over, large, opaque = {}, {}, {}, {}
 
 local function letter_of(first, time)
   local index = 0
@@ -187,14 +214,16 @@ local function milliseconds()
   return time[1] * 1000 + floor(time[2] / 1000)
 end
 
--- XPENDING tells how long ago an entry was delivered; the moment follows when the clock stood still meanwhile.
+-- XPENDING tells how long ago an entry was delivered; the moment follows when the clock stood still meanwhile. After XNACK it is -1.
 local function add_pending(key, group, from, count)
   for _ = 1, 50 do
     local before = milliseconds()
     local rows = call('XPENDING', key, group, from, '+', count)
     if milliseconds() == before then
       for _, row in ipairs(rows) do
-        add('p' .. frame(group) .. frame(row[1]) .. frame(row[2]) .. frame(integer(before - row[3])) .. frame(integer(row[4])))
+        local delivered = row[3] < 0 and 0 or before - row[3]
+        has_unowned = has_unowned or row[3] < 0
+        add('p' .. frame(group) .. frame(row[1]) .. frame(row[2]) .. frame(integer(delivered)) .. frame(integer(row[4])))
       end
       return rows
     end
@@ -237,10 +266,20 @@ local function add_vectors(key, elements)
   return found
 end
 
--- Adds the elements of a key; false when it is large.
+-- False for a large array, or one with an index that a double cannot hold: the caller reads those without a script.
+local function add_array(key)
+  local length, following = tonumber(call('ARLEN', key)), tonumber(call('ARNEXT', key))
+  if not following or math.max(length, following) >= 2 ^ 53 then return false end
+  if call('ARCOUNT', key) > ELEMENTS or call('MEMORY', 'USAGE', key, 'SAMPLES', 0) > BYTES then return false end
+  add('n' .. frame(integer(following)))
+  for _, pair in ipairs(call('ARSCAN', key, 0, integer(length))) do add(frame(integer(pair[1])) .. frame(pair[2])) end
+  return true
+end
+
+-- Adds the elements of a key; false when it is large. The second result says that it is opaque.
 local function add_value(key, kind)
   if kind == 'string' then
-    local value = call('GETRANGE', key, 0, CHUNK - 1)
+    local value = call('GETRANGE', key, '0', END_OF_CHUNK)
     if #value == CHUNK and call('STRLEN', key) > CHUNK then return false end
     if value ~= '' then add('1:0' .. value) end
     return true
@@ -251,10 +290,10 @@ local function add_value(key, kind)
     add_vectors(key, call('VRANDMEMBER', key, count))
     return true
   end
+  if kind == 'array' then return add_array(key) end
   if not SIZE[kind] then
-    opaque = opaque + 1
     add('d' .. sub(call('DUMP', key), 1, -11))  -- without its version and checksum
-    return true
+    return true, true
   end
   if call(SIZE[kind], key) > ELEMENTS or call('MEMORY', 'USAGE', key, 'SAMPLES', 0) > BYTES then return false end
   WHOLE[kind](key)
@@ -270,17 +309,22 @@ local function take(key)
   if kind == 'none' then return end
   local expiry = call('PEXPIRETIME', key)
   if expiry == -2 then return end
-  local time = integer(expiry)
+  local time = expiry == -1 and '-1' or integer(expiry)
   lasting, longest = false, -1
-  if not add_value(key, kind) then
+  local is_added, is_opaque = add_value(key, kind)
+  if not is_added then
     large[#large + 1] = {key, kind, time}
     return
   end
   if kind == 'hash' and not lasting and longest < 0 then return end  -- all fields have expired, and the server removes it soon
   local ends = expiry
   if longest >= 0 and not lasting and (ends < 0 or longest < ends) then ends = longest end
-  records[#records + 1] = sha1(frame(db) .. frame(key) .. frame(kind) .. frame(time) .. total())
-  records[#records + 1] = ends >= 0 and letter_of(65, ends) or '-'
+  local head = framed_db .. LENGTH[#key] .. key .. LENGTH[#kind] .. kind .. LENGTH[#time] .. time
+  local letter = ends >= 0 and letter_of(65, ends) or '-'
+  local hash = sha1(head .. total())
+  records[#records + 1] = hash
+  records[#records + 1] = letter
+  if is_opaque then opaque[#opaque + 1] = {hash .. letter, sha1(head) .. letter} end
   estimate = estimate + KEY
 end
 

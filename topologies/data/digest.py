@@ -12,7 +12,9 @@ with the expiry as PEXPIRETIME gives it (Unix time in ms, -1 for none) and the b
     hash     H( frame(field) frame(value) frame(-1) )  of fields without an expiry of their own
     zset     H( frame(member) frame(score) )           the score as C's %.17g
     stream   H( "e" frame(id) frame(field) frame(value) … ) of entries, "m" last id, max deleted id, entries added; "g" group,
-             last delivered id, entries read; "c" group, consumer; "p" group, id, consumer, time of delivery in ms, deliveries
+             last delivered id, entries read; "c" group, consumer; "p" group, id, consumer, time of delivery in ms (0 after
+             XNACK), deliveries
+    array    H( frame(index) frame(value) ) of elements, and H( "n" frame(next index of ARINSERT) ), -1 when there is none
     vectorset  H( "v" frame(element) frame(attributes) frame(word) … ) with the words that VEMB gives with RAW
     others   H( "d" DUMP without its version and checksum ), which depends on the engine's encoding; they are counted as opaque
 
@@ -27,6 +29,8 @@ same digest with probability 2^-160; somebody who chooses the data could make tw
 Because keys expire, a digest is split into parts: keys without an expiry, and keys that expire before, between and after some
 boundaries. Fields of hashes are split likewise; a hash in which all fields expire belongs to the part of the last one. Two
 digests with the same boundaries are compared without the parts that have begun to expire.
+
+Catalogues keep digests, so the hash of a key may change only with a new `DEFINITION`, and only for keys that `compare` can tell.
 """
 
 import hashlib
@@ -36,6 +40,8 @@ from typing import Any
 
 from topologies.errors import InvalidInput
 
+DEFINITION = 2
+"""Definition 1 hashed arrays by their DUMP, and the clock for pending entries without a consumer."""
 MODULUS = 1 << 160
 HEX_DIGITS = 40
 RECORD_LENGTH = HEX_DIGITS + 1
@@ -83,6 +89,9 @@ class Part:
     def __add__(self, other: "Part") -> "Part":
         return Part(self.keys + other.keys, (self.total + other.total) % MODULUS)
 
+    def __neg__(self) -> "Part":
+        return Part(-self.keys, -self.total % MODULUS)
+
     @property
     def hex(self) -> str:
         return f"{self.total:040x}"
@@ -96,6 +105,10 @@ def sum_records(records: str, parts: dict[str, Part]) -> None:
         sums.setdefault(records[start + HEX_DIGITS], []).append(number)
     for letter, numbers in sums.items():
         parts[letter] = parts.get(letter, Part()) + Part(len(numbers), sum(numbers))
+
+
+def add_by_letter(first: Mapping[str, Part], second: Mapping[str, Part]) -> dict[str, Part]:
+    return {letter: first.get(letter, Part()) + second.get(letter, Part()) for letter in first.keys() | second.keys()}
 
 
 def letter_of(expiry_ms: int, boundaries_ms: Sequence[int]) -> str:
@@ -122,6 +135,7 @@ class Digest:
     `parts` maps letters to keys by expiry (see `letter_of`); small letters are fields. `began_ms` and `ended_ms` are Unix
     times of the servers. `libraries` are hashes of function libraries. `opaque` counts keys that were hashed by their DUMP.
     `changes` counts what was written, expired or evicted during the reading: unless it is 0, the digest shows no single moment.
+    `dumps` is what the values of opaque keys add to each part. `has_unowned`: streams have pending entries without a consumer.
     """
 
     boundaries_ms: tuple[int, ...]
@@ -131,6 +145,9 @@ class Digest:
     changes: int = 0
     began_ms: int = 0
     ended_ms: int = 0
+    dumps: Mapping[str, Part] = field(default_factory=dict)
+    has_unowned: bool = False
+    definition: int = DEFINITION
 
     @property
     def all(self) -> Part:
@@ -145,16 +162,22 @@ class Digest:
     def __add__(self, other: "Digest") -> "Digest":
         if self.boundaries_ms != other.boundaries_ms:
             raise InvalidInput("digests with different expiry boundaries cannot be added")
-        letters = self.parts.keys() | other.parts.keys()
         return Digest(
             self.boundaries_ms,
-            {letter: self.parts.get(letter, Part()) + other.parts.get(letter, Part()) for letter in letters},
+            add_by_letter(self.parts, other.parts),
             self.libraries | other.libraries,
             self.opaque + other.opaque,
             self.changes + other.changes,
             min(self.began_ms, other.began_ms),
             max(self.ended_ms, other.ended_ms),
+            add_by_letter(self.dumps, other.dumps),
+            self.has_unowned or other.has_unowned,
+            min(self.definition, other.definition),
         )
+
+    def without_dumps(self) -> "Digest":
+        """With only the database, name, type and expiry of each opaque key."""
+        return replace(self, parts=add_by_letter(self.parts, {letter: -part for letter, part in self.dumps.items()}), dumps={})
 
     def to_data(self) -> dict[str, Any]:
         """As JSON, for `of_data`."""
@@ -168,6 +191,9 @@ class Digest:
             "changes": self.changes,
             "began_ms": self.began_ms,
             "ended_ms": self.ended_ms,
+            "dumps": {letter: part.hex for letter, part in sorted(self.dumps.items())},
+            "has_unowned": self.has_unowned,
+            "definition": self.definition,
         }
 
 
@@ -182,6 +208,9 @@ def of_data(data: Mapping[str, Any]) -> Digest:
             int(data["changes"]),
             int(data["began_ms"]),
             int(data["ended_ms"]),
+            {letter: Part(0, int(total, 16)) for letter, total in data.get("dumps", {}).items()},
+            bool(data.get("has_unowned")),
+            int(data.get("definition", 1)),
         )
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise InvalidInput(f"this is no digest as redis-topologies digest --json prints it: {error!r}") from None
@@ -203,7 +232,8 @@ class Comparison:
     `left_out` and `left_out_fields` count the keys and fields of hashes that may have expired meanwhile. All of them are gone at
     `left_out_until_ms` (Unix time), unless they are written again; None when that is not known.
 
-    A difference proves nothing unless it is `certain`, because data changed while a digest was read.
+    A difference proves nothing unless it is `certain`, because data changed while a digest was read, or an earlier release
+    hashed it in another way. `left_out_values` counts opaque keys of which only the name, type and expiry were compared.
     """
 
     differences: tuple[str, ...]
@@ -212,6 +242,7 @@ class Comparison:
     certain: bool
     left_out_fields: int = 0
     left_out_until_ms: int | None = None
+    left_out_values: int = 0
 
     @property
     def equal(self) -> bool:
@@ -249,12 +280,30 @@ def compare(first: Digest, second: Digest) -> Comparison:
     return Comparison(tuple(differences), compared, keys, certain, fields, until_ms)
 
 
+def compare_copies(first: Digest, second: Digest) -> Comparison:
+    """As `compare`, for data whose opaque keys were loaded from the same bytes, which a checksum has proven.
+
+    Their DUMP can differ all the same: with the order of a module's hash table, its version, or `rdbcompression`. Then their
+    values are left out. A digest of definition 1 cannot leave them out, so a difference is not certain.
+    """
+    whole = compare(first, second)
+    if whole.equal or not first.opaque:
+        return whole
+    if min(first.definition, second.definition) == 1:
+        return replace(whole, certain=False)
+    rest = compare(first.without_dumps(), second.without_dumps())
+    return replace(rest, left_out_values=first.opaque) if rest.equal else rest
+
+
 def _same_definition(first: Digest, second: Digest) -> bool:
-    """Whether all keys were hashed alike. Earlier releases hashed a vector set by its DUMP, which each load changes."""
-    return first.opaque == second.opaque
+    """Whether all keys were hashed alike. Earlier releases counted arrays, and at first vector sets, as opaque."""
+    is_unaffected = first.opaque == second.opaque and not first.has_unowned and not second.has_unowned
+    return first.definition == second.definition == DEFINITION or is_unaffected
 
 
-def compare_until_certain(expected: Digest, read: Callable[[], Digest]) -> Comparison:
+def compare_until_certain(
+    expected: Digest, read: Callable[[], Digest], how: Callable[[Digest, Digest], Comparison] = compare
+) -> Comparison:
     """Compare `expected` with what `read` returns, reading again while a difference proves nothing.
 
     A difference is certain when nothing changed during the reading, or when two readings in a row agree with each other: what
@@ -263,10 +312,10 @@ def compare_until_certain(expected: Digest, read: Callable[[], Digest]) -> Compa
     previous: Digest | None = None
     for _ in range(MOST_READINGS):
         found = read()
-        comparison = compare(expected, found)
+        comparison = how(expected, found)
         if comparison.equal or comparison.certain:
             break
         if previous is not None and compare(previous, found).equal:
-            return replace(comparison, certain=not expected.changes and _same_definition(expected, found))
+            return how(expected, replace(found, changes=0))
         previous = found
     return comparison

@@ -7,7 +7,7 @@ import hashlib
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -16,8 +16,10 @@ from topologies.data.digest import (
     RECORD_LENGTH,
     Digest,
     Part,
+    add_by_letter,
     end_of,
     frame,
+    hash_number,
     key_hash,
     keys_in,
     letter_of,
@@ -36,11 +38,15 @@ Ask = Callable[..., Any]
 
 CALL_MS = 1
 """Processor time of the server for one call, during which its clients wait. A single element is always read as a whole."""
+UNSHARED_CALL_MS = 100
+"""For a server that has no clients."""
 LARGE_PART_BYTES = 131_072
 MOST_ELEMENTS = 500
 CHUNKS_PER_CALL = 4
 VECTORS_PER_CALL = 100
 KEYS_PER_CALL = 1000
+LAST_INDEX = 2**64 - 2
+"""Of an array."""
 TRIES = 3
 """Readings of a database or of a large key that returned elements twice, before the last one counts as it is."""
 GONE = ("no such key", "WRONGTYPE")
@@ -86,6 +92,24 @@ class _Body:
     longest_ms: int = -1
 
 
+@dataclass
+class _Keys:
+    """What was read of some keys; the fields are those of `Digest`."""
+
+    parts: dict[str, Part] = field(default_factory=dict)
+    dumps: dict[str, Part] = field(default_factory=dict)
+    opaque: int = 0
+
+    def add(self, other: "_Keys") -> None:
+        self.parts, self.dumps = add_by_letter(self.parts, other.parts), add_by_letter(self.dumps, other.dumps)
+        self.opaque += other.opaque
+
+    def add_opaque(self, with_value: bytes, without_value: bytes) -> None:
+        letter, value = with_value[HEX_DIGITS:].decode(), int(with_value[:HEX_DIGITS], 16) - int(without_value[:HEX_DIGITS], 16)
+        self.dumps[letter] = self.dumps.get(letter, Part()) + Part(0, value)
+        self.opaque += 1
+
+
 class DigestReader:
     """Reads the digest of one server through `ask`, whose connection nobody else may use meanwhile.
 
@@ -100,6 +124,7 @@ class DigestReader:
         self._database = 0
         self._fields_expire = False
         self._unsettled = 0
+        self._has_unowned = False
         self.longest_seconds = 0.0
         """The longest call, as measured here."""
         self.longest_processor_seconds: float | None = None
@@ -112,29 +137,29 @@ class DigestReader:
         with suppress(Refused):  # before Redis 7.2. Else every key looks recently used, and a full cache evicts the wrong ones
             self._ask("CLIENT", "NO-TOUCH", "ON")
         before, began = self._info(), self._now_ms()
-        parts: dict[str, Part] = {}
-        opaque = 0
+        keys = _Keys()
         for database in databases_with_keys(before):
-            found, odd = self._read_database(database)
-            opaque += odd
-            for letter, part in found.items():
-                parts[letter] = parts.get(letter, Part()) + part
-        self._select(0)
-        libraries = frozenset(self._libraries())
-        changes = Counters.of(before).changes_until(Counters.of(self._info())) + self._unsettled
-        return Digest(self._boundaries_ms, parts, libraries, opaque, changes, began, self._now_ms())
+            keys.add(self._read_database(database))
+        digest = self._finish(keys, began)
+        return replace(digest, changes=Counters.of(before).changes_until(Counters.of(self._info())) + self._unsettled)
 
     def read_keys(self, keys: Mapping[int, Sequence[bytes]]) -> Digest:
         """The digest of some keys, by database, and of the function libraries. Missing keys add nothing."""
         self._fields_expire = bool(_present(self._ask("COMMAND", "INFO", "HPEXPIRETIME")))
-        began, parts, opaque = self._now_ms(), dict[str, Part](), 0
+        began, read = self._now_ms(), _Keys()
         for number, names in keys.items():
             self._select(number)
             for start in range(0, len(names), KEYS_PER_CALL):
                 _, *found = self._run("keys", *names[start : start + KEYS_PER_CALL])
-                opaque += self._add_found(found, parts)
+                self._add_found(found, read)
+        return self._finish(read, began)
+
+    def _finish(self, keys: _Keys, began_ms: int) -> Digest:
         self._select(0)
-        return Digest(self._boundaries_ms, parts, frozenset(self._libraries()), opaque, began_ms=began, ended_ms=self._now_ms())
+        return Digest(
+            self._boundaries_ms, keys.parts, frozenset(self._libraries()), keys.opaque, began_ms=began_ms,
+            ended_ms=self._now_ms(), dumps=keys.dumps, has_unowned=self._has_unowned,
+        )  # fmt: skip
 
     # ---- the server -------------------------------------------------------------------------------------------------
 
@@ -157,7 +182,7 @@ class DigestReader:
             yield hashlib.sha1(text, usedforsecurity=False).hexdigest()
 
     def _run(self, mode: str, *arguments: object) -> Any:
-        """Run the script; returns its reply without the time that it took, which is noted."""
+        """Run the script; returns its reply without the last two values, which are noted."""
         boundaries = " ".join(map(str, self._boundaries_ms))
         words = (mode, self._database, int(self._fields_expire), self._call_ms, boundaries, *arguments)
         began = time.perf_counter()
@@ -169,23 +194,17 @@ class DigestReader:
             reply = self._ask("EVAL_RO", SCRIPT, 0, *words)
         seconds = time.perf_counter() - began
         self.longest_seconds = max(self.longest_seconds, seconds)
-        *answer, microseconds = reply
+        *answer, has_unowned, microseconds = reply
+        self._has_unowned |= bool(has_unowned)
         if microseconds >= 0:
             self.longest_processor_seconds = max(self.longest_processor_seconds or 0.0, microseconds / 1e6)
         return answer
 
     # ---- keys -------------------------------------------------------------------------------------------------------
 
-    def _read_database(self, number: int) -> tuple[dict[str, Part], int]:
-        """All keys of a database, and how many of them are opaque."""
+    def _read_database(self, number: int) -> _Keys:
         self._select(number)
-
-        def read() -> tuple[tuple[dict[str, Part], int], int]:
-            parts: dict[str, Part] = {}
-            opaque = self._scan(parts)
-            return (parts, opaque), keys_in(parts)
-
-        return self._read_each_once(lambda: int(self._ask("DBSIZE")), read)
+        return self._read_each_once(lambda: int(self._ask("DBSIZE")), self._scan)
 
     def _read_each_once(self, size: Callable[[], int], read: Callable[[], tuple[T, int]]) -> T:
         """What `read` returns, together with the number of elements that it found.
@@ -201,27 +220,28 @@ class DigestReader:
         self._unsettled += 1
         return value
 
-    def _scan(self, parts: dict[str, Part]) -> int:
-        cursor, opaque = b"0", 0
+    def _scan(self) -> tuple[_Keys, int]:
+        """All keys of the database, and their number."""
+        cursor, keys = b"0", _Keys()
         while True:
             cursor, *found = self._run("scan", cursor)
-            opaque += self._add_found(found, parts)
+            self._add_found(found, keys)
             if cursor == b"0":
-                return opaque
+                return keys, keys_in(keys.parts)
 
-    def _add_found(self, found: list[Any], parts: dict[str, Part]) -> int:
-        """Add what a call has found, and read the keys that it left over; returns how many are opaque."""
-        opaque = 0
+    def _add_found(self, found: list[Any], keys: _Keys) -> None:
+        """Add what a call has found, and read the keys that it left over."""
         while True:
-            records, left_over, large, odd = found
-            opaque += int(odd)
-            sum_records(records.decode(), parts)
+            records, left_over, large, opaque = found
+            sum_records(records.decode(), keys.parts)
+            for both_records in opaque:
+                keys.add_opaque(*both_records)
             for key, kind, expiry in large:
-                self._add_large(key, kind, int(float(expiry)), parts)
+                self._add_large(key, kind, int(float(expiry)), keys.parts)
             letters = records[HEX_DIGITS::RECORD_LENGTH].decode()
             self._watch(sum(not letter.islower() for letter in letters) + len(large))
             if not left_over:
-                return opaque
+                return
             _, *found = self._run("keys", *left_over)
 
     # ---- large keys -------------------------------------------------------------------------------------------------
@@ -233,8 +253,8 @@ class DigestReader:
             if any(reason in str(error) for reason in GONE):
                 return
             raise
-        if kind == b"hash" and not body.found:
-            return  # all fields have expired
+        if kind in (b"hash", b"array") and not body.found:
+            return  # it has expired, or all of its fields have
         own = letter_of(end_of(expiry_ms, body.lasting, body.longest_ms), self._boundaries_ms)
         value = Part(1, key_hash(self._database, key, kind, expiry_ms, body.total))
         for letter, part in [(own, value), *body.fields.items()]:
@@ -246,9 +266,9 @@ class DigestReader:
             return self._read_parts(key, kind, b"0", CHUNKS_PER_CALL)
         if kind == "vectorset":
             return self._vectors(key)
-        length = self._ask(LENGTHS[kind], key)
-        size = self._ask("MEMORY", "USAGE", key, "SAMPLES", 20) or 0
-        count = max(1, min(MOST_ELEMENTS, LARGE_PART_BYTES * max(1, length) // max(1, size)))
+        if kind == "array":
+            return self._array(key)
+        count = self._elements_per_call(key, self._ask(LENGTHS[kind], key))
 
         def read() -> tuple[_Body, int]:
             body = self._read_parts(key, kind, b"0" if kind != "stream" else b"", count)
@@ -259,6 +279,21 @@ class DigestReader:
             body.total += self._read_parts(key, "state", b"", 1).total
             for group in self._ask("XINFO", "GROUPS", key):
                 body.total += self._read_parts(key, "pending", b"", 100, group[1]).total
+        return body
+
+    def _elements_per_call(self, key: bytes, length: int) -> int:
+        size = self._ask("MEMORY", "USAGE", key, "SAMPLES", 20) or 0
+        return max(1, min(MOST_ELEMENTS, LARGE_PART_BYTES * max(1, length) // max(1, size)))
+
+    def _array(self, key: bytes) -> _Body:
+        """Hashed here, because the numbers of scripts cannot hold every index."""
+        count, following = self._elements_per_call(key, self._ask("ARCOUNT", key)), self._ask("ARNEXT", key)
+        body, start = _Body(hash_number(b"n" + frame(b"%d" % int(-1 if following is None else following)))), 0
+        while start <= LAST_INDEX and (found := self._ask("ARSCAN", key, start, LAST_INDEX, "LIMIT", count)):
+            self._watch(0)
+            body.total += sum(hash_number(frame(b"%d" % int(index)) + frame(value)) for index, value in found)
+            body.found += len(found)
+            start = int(found[-1][0]) + 1
         return body
 
     def _vectors(self, key: bytes) -> _Body:

@@ -11,7 +11,7 @@ from operator import add
 from typing import Literal
 
 from topologies.data.digest import Digest, boundaries_from
-from topologies.data.server_digest import DigestReader, Watch
+from topologies.data.server_digest import CALL_MS, UNSHARED_CALL_MS, DigestReader, Watch
 from topologies.errors import Undetermined, Unreachable
 from topologies.health.observation import Observation, look
 from topologies.health.slots import cluster_slots, require_all_slots
@@ -74,7 +74,7 @@ def digest_stack(
         link.ensure_ours()
         if source == "replica" and access.inventory.topology == "cluster":
             link.ask("READONLY")
-        reader = DigestReader(link.ask, boundaries, watch=on_progress)
+        reader = DigestReader(link.ask, boundaries, on_progress, CALL_MS if gently else UNSHARED_CALL_MS)
         readers.append(reader)
         return reader.read()
 

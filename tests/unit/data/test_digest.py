@@ -16,6 +16,7 @@ from topologies.data.digest import (
     Part,
     boundaries_from,
     compare,
+    compare_copies,
     compare_until_certain,
     end_of,
     frame,
@@ -179,9 +180,32 @@ def test_a_digest_taken_under_writes_proves_no_difference() -> None:
 
 
 def test_a_vector_set_that_an_earlier_release_hashed_by_its_dump_proves_no_difference() -> None:
-    earlier = replace(digest(never=1), opaque=1)
+    earlier = replace(digest(never=1), opaque=1, definition=1)
     assert not compare(earlier, digest(never=2)).certain
     assert not compare_until_certain(earlier, lambda: digest(never=2)).certain
+
+
+def test_a_stored_digest_of_definition_1_is_compared_unless_it_hashed_the_clock():
+    data = digest(never=1).to_data()
+    earlier = of_data({name: value for name, value in data.items() if name not in ("dumps", "has_unowned", "definition")})
+    assert compare(earlier, digest(never=1)).equal
+    assert compare(earlier, digest(never=2)).certain
+    assert not compare(earlier, replace(digest(never=2), has_unowned=True)).certain
+
+
+def with_module_key(name, value):
+    return Digest(BOUNDARIES, {NEVER: Part(1, name + value)}, opaque=1, dumps={NEVER: Part(0, value)})
+
+
+def test_copies_may_differ_in_the_dump_of_a_module_key_and_in_nothing_else():
+    stored = of_data(with_module_key(1, 10).to_data())
+    assert compare(stored, with_module_key(1, 20)).differences
+    assert compare_copies(stored, with_module_key(1, 10)).left_out_values == 0
+    reordered = compare_copies(stored, with_module_key(1, 20))
+    assert (reordered.equal, reordered.left_out_values) == (True, 1)
+    for other in (with_module_key(2, 10), Digest(BOUNDARIES)):
+        found = compare_copies(stored, other)
+        assert (found.equal, found.certain) == (False, True)
 
 
 def test_counters_tell_writes_expiry_and_a_reset() -> None:

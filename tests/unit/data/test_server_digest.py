@@ -32,11 +32,11 @@ class Server:
 
     def run_script(self, mode: str) -> list[Any]:
         if mode == "scan":
-            return [b"0", b"", [], [[KEY, self.kind, b"-1"]], 0, -1]
+            return [b"0", b"", [], [[KEY, self.kind, b"-1"]], [], 0, -1]
         self.readings += 1
         if self.error:
             raise Refused(self.error)
-        return [b"", SUM, self.found, b"", 1, b"-1", -1]
+        return [b"", SUM, self.found, b"", 1, b"-1", 0, -1]
 
 
 def test_a_database_is_selected_wherever_the_connection_was_left() -> None:
