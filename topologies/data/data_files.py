@@ -66,6 +66,14 @@ def open_data(path: Path) -> BinaryIO:
     return cast(BinaryIO, gzip.open(path)) if is_compressed else path.open("rb")
 
 
+def written_by(path: Path) -> tuple[str, str] | None:
+    """Engine and version of the server that wrote an RDB file, or the base of append-only files; None when it does not say."""
+    with reading(path), open_data(path) as file:
+        fields = rdb_fields(file) if RDB_HEAD.match(file.read(HEAD_BYTES)) else {}
+    versions = ((name, fields.get(f"{name}-ver".encode(), b"")) for name in ("valkey", "redis"))
+    return next(((name, match[0].decode()) for name, text in versions if (match := re.match(rb"\d+\.\d+", text))), None)
+
+
 @contextmanager
 def reading(path: Path) -> Iterator[None]:
     """Raise InvalidInput for a failure to read or decompress `path`."""

@@ -3,15 +3,16 @@
 import re
 import tarfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from topologies.data.append_only_rewrite import Correction, needed_corrections, read_chunks, rewrite
 from topologies.data.data_files import DataFiles, find_data_files, open_data, reading
-from topologies.data.field_renewals import has_renewals, keep_renewals
-from topologies.data.file_formats import CHUNK_BYTES, RDB_MAGIC, Truncated
+from topologies.data.file_formats import RDB_MAGIC, Truncated
 from topologies.errors import InvalidInput
+from topologies.servers.replies import Slots
 from topologies.stack.inventory import DEFAULT_DATABASES
 
 USER_ID = 65534
@@ -54,7 +55,8 @@ class FilesOnVolume:
     """Files that the server reads, and may change, in `folder` of a Docker volume; they belong to `USER_ID`.
 
     It is a `dump.rdb`; or, with `append_only_folder`, append-only files in a folder of that name below `folder`, which are cut
-    at the end of the Unix second `cut_at`.
+    at the end of the Unix second `cut_at`. `slots` are those that its node of a cluster served then. Keys of other slots were on
+    their way in or out, and are dropped: no client could read them there.
     """
 
     name: str
@@ -64,6 +66,7 @@ class FilesOnVolume:
     databases: int = DEFAULT_DATABASES
     append_only_folder: str = ""
     cut_at: int = 0
+    slots: Slots = ()
 
 
 Content = SnapshotFile | FilesOnVolume
@@ -74,21 +77,17 @@ def snapshot_file(path: Path, name: str, databases: int = DEFAULT_DATABASES) -> 
     files = find_data_files(path)
     with reading(path):
         source = ":".join(f"{file.resolve()}/{file.stat().st_size}/{file.stat().st_mtime_ns}" for file in files.paths)
-    is_rewritten = any(has_renewals(_read(file, is_rewritten=False)) for file in files.paths)
-    parts = tuple(_measure(file, partial(_read, file, is_rewritten)) for file in files.paths)
+    corrections = needed_corrections(map(_read, files.paths))
+    parts = tuple(_measure(file, partial(_read, file, corrections)) for file in files.paths)
     return SnapshotFile(name, f"aof:{source}", files, parts, databases)
 
 
-def _read(path: Path, is_rewritten: bool) -> Iterator[bytes]:
+def _read(path: Path, corrections: Collection[Correction] = ()) -> Iterator[bytes]:
     with reading(path):
-        if is_rewritten:
-            try:
-                yield from keep_renewals(partial(open_data, path))
-            except Truncated:
-                raise _changed(path) from None
-        else:
-            with open_data(path) as file:
-                yield from iter(partial(file.read, CHUNK_BYTES), b"")
+        try:
+            yield from rewrite(partial(open_data, path), corrections) if corrections else read_chunks(path)
+        except Truncated:
+            raise _changed(path) from None
 
 
 def _measure(path: Path, read: Callable[[], Iterator[bytes]]) -> SnapshotPart:

@@ -4,6 +4,7 @@ import re
 
 from docker.models.containers import Container
 
+from topologies.data.data_files import written_by
 from topologies.data.scratch_content import Content, SnapshotFile, part_name
 from topologies.errors import InvalidInput, Unreachable
 from topologies.stack.inventory import DEFAULT_DATABASES
@@ -56,6 +57,8 @@ def explain_exit(container: Container, content: Content | None) -> InvalidInput 
     for number, part in enumerate(content.parts if isinstance(content, SnapshotFile) else (), start=1):
         reason = reason.replace(part_name(number), part.path.name)
     advice = next((f". {text}" for words, text in ADVICE.items() if words in reason), "")
+    if NEWER_ENGINE in advice.lower() and isinstance(content, SnapshotFile) and (writer := written_by(content.parts[0].path)):
+        advice += f': engine.name {writer[0]} and engine.version "{writer[1]}"'
     return InvalidInput(f"{name_of(content)} cannot be loaded: {reason}{advice}")
 
 
@@ -67,12 +70,12 @@ def _is_routine(line: str) -> bool:
 def require_no_failed_commands(container: Container, content: Content) -> None:
     """Raises InvalidInput when a command of an append-only file has failed: the server goes on without it.
 
-    CLUSTER commands fail because a scratch server is in no cluster. They change no keys.
+    CLUSTER SYNCSLOTS fails because a scratch server is in no cluster. It only marks where an import of slots begins and ends.
     """
     for error, command in FAILED_COMMAND.findall(container.logs().decode(errors="replace")):
         if any(words in error for words in TOO_MANY_DATABASES):
             raise too_many_databases(content)
-        if not command.startswith("cluster"):
+        if command != "cluster|syncslots":
             raise InvalidInput(
                 f"{name_of(content)} cannot be loaded completely: a command {command.upper()} in it fails with '{error}'. Unless "
                 f"it is damaged, {NEWER_ENGINE}"

@@ -9,8 +9,8 @@ loaded therefore stays exactly as it is while it is read.
 import contextlib
 import io
 import secrets
+import shlex
 import tarfile
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -20,31 +20,34 @@ import docker
 import redis
 from docker.errors import DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
-from docker.types import LogConfig
 
 from topologies.data.scratch_content import (
     AOF_FOLDER,
     AOF_MANIFEST,
     SNAPSHOT,
-    USER_ID,
     Content,
     FilesOnVolume,
     SnapshotFile,
     pack_folder,
 )
 from topologies.data.scratch_log import explain_exit, require_no_failed_commands
+from topologies.data.slot_deletions import delete_command
 from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
+from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container
 from topologies.hosts.docker_client import docker_client
 from topologies.servers.connect import is_redis_at, open_client
 from topologies.servers.node_connections import Refused
+from topologies.servers.replies import uncovered
 from topologies.servers.timeouts import Timeouts
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack.inventory import DEFAULT_DATABASES
+from topologies.stack.inventory import DEFAULT_DATABASES, Engine
 from topologies.stack.runs import is_dead
+from topologies.waiting import Wait
 
 T = TypeVar("T")
 
+KIND = "scratch server {}"
 SOURCE = "redis-topologies.scratch.source"
 """Label: which snapshot a scratch server holds."""
 FOLDER, SETTINGS = "scratch", "server.conf"
@@ -156,21 +159,22 @@ class ScratchConnection:
 
 @contextmanager
 def scratch_server(
-    stack: str, purpose: str, image: str, content: Content | None = None, report: Callable[[str], None] = lambda _: None
+    stack: str, purpose: str, server: Engine | str, content: Content | None = None, report: Callable[[str], None] = lambda _: None
 ) -> Iterator[ScratchServer]:
     """A running scratch server that has loaded `content`; removed at the end.
 
-    It works for `stack`; `purpose` becomes a part of its name. A server that a killed run left behind is used again when it holds
-    the same content, else removed. Raises InvalidInput when the server cannot load all of the content, Unreachable when
-    there is no engine or no image.
+    It works for `stack`; `purpose` becomes a part of its name. `server` is the engine of a stack, with its modules, or a bare
+    image. A server that a killed run left behind is used again when it holds the same content, else removed. Raises InvalidInput
+    when the server cannot load all of the content, Unreachable when there is no Docker engine or no image.
     """
-    kind = f"scratch server {purpose}"
+    kind = KIND.format(purpose)
+    image, command = image_and_command(server, f"/{FOLDER}/{SETTINGS}")
     engine = docker_client(LOCAL_HOST)
     try:
         container = _find_left_behind(engine, kind, stack, content)
         if container is None:
             owned_objects.remove_abandoned(engine, kind, stack)
-            container = _create(engine, stack, purpose, image, content, owned_objects.labels(kind, stack))
+            container = _create(engine, stack, purpose, image, _cut(content) + command, content)
     except ImageNotFound:
         engine.close()
         raise Unreachable(f"there is no image {image} to load a snapshot with; run `make images`") from None
@@ -186,35 +190,33 @@ def scratch_server(
             text = "".join(f"{name} {value}\n" for name, value in settings.items())
             container.put_archive("/", pack_folder(FOLDER, SETTINGS, text.encode(), content))
             container.start()
-        server = _await_loaded(container, settings, content, report)
+        scratch = _await_loaded(container, settings, content, report)
         if content is not None:
             require_no_failed_commands(container, content)
-        yield server
+        if isinstance(content, FilesOnVolume) and content.slots:
+            with contextlib.closing(scratch.connect(DUMP_SECONDS)) as session:
+                session.ask(*delete_command(uncovered([content.slots])))
+        yield scratch
     finally:
         with contextlib.suppress(DockerException):
             container.remove(force=True, v=True)
         engine.close()
 
 
-def _create(
-    engine: docker.DockerClient, stack: str, purpose: str, image: str, content: Content | None, labels: dict[str, str]
-) -> Container:
-    volumes = {content.volume: {"bind": VOLUME_FOLDER, "mode": "rw"}} if isinstance(content, FilesOnVolume) else {}
-    return engine.containers.create(
-        image,
-        ["-ec", _script(content)],
-        entrypoint="sh",
+def _create(engine: docker.DockerClient, stack: str, purpose: str, image: str, script: str, content: Content | None) -> Container:
+    description = ContainerDescription(
+        image=image,
+        command=["sh", "-ec", script],
         name=f"redis-{stack}-scratch-{purpose}-{secrets.token_hex(4)}",
-        user=f"{USER_ID}:{USER_ID}",
-        labels={**labels, SOURCE: content.source if content else ""},
-        volumes=volumes,
-        ports={f"{PORT}/tcp": ("127.0.0.1", 0)},
-        oom_score_adj=FIRST_TO_BE_KILLED,
-        cap_drop=["ALL"],
-        security_opt=["no-new-privileges"],
-        init=True,
-        log_config=LogConfig(type="json-file"),  # the engine's default may be one that cannot be read
+        labels={**owned_objects.labels(KIND.format(purpose), stack), SOURCE: content.source if content else ""},
+        writable_image=True,
+        mounts=[Mount(content.volume, VOLUME_FOLDER, writable=True)] if isinstance(content, FilesOnVolume) else (),
+        network=DEFAULT_NETWORK,
+        ports=[Port(PORT)],
+        memory_mib=None,
+        oom_score=FIRST_TO_BE_KILLED,
     )
+    return create_container(engine, description)
 
 
 def _find_left_behind(engine: docker.DockerClient, kind: str, stack: str, content: Content | None) -> Container | None:
@@ -238,20 +240,25 @@ def _read_settings(container: Container) -> dict[str, str]:
     return {name: value for name, _, value in (line.partition(" ") for line in lines)}
 
 
-def _script(content: Content | None) -> str:
-    """What the container runs: it cuts append-only files, and becomes the server.
+def image_and_command(server: Engine | str, settings_file: str) -> tuple[str, str]:
+    """The image of an engine, and the shell command that becomes its server, with its modules."""
+    image, modules = (server, []) if isinstance(server, str) else (server.image, server.module_arguments)
+    return image, f"exec $(command -v redis-server || command -v valkey-server) {shlex.join([settings_file, *modules])}"
+
+
+def _cut(content: Content | None) -> str:
+    """Shell commands that cut append-only files at their second.
 
     The base is left to the server, because valkey-check-aof 9.1 takes every base of Valkey 9.1 for damaged.
     """
-    cut = ""
-    if isinstance(content, FilesOnVolume) and content.append_only_folder:
-        folder = f"{VOLUME_FOLDER}/{content.folder}/{content.append_only_folder}"
-        check = "$(command -v redis-check-aof || command -v valkey-check-aof)"
-        cut = (
-            f"grep ' type i$' {folder}/{AOF_MANIFEST} > {folder}/{INCREMENTS}\n"
-            f"{check} --truncate-to-timestamp {content.cut_at} {folder}/{INCREMENTS}\n"
-        )
-    return f"{cut}exec $(command -v redis-server || command -v valkey-server) /{FOLDER}/{SETTINGS}"
+    if not isinstance(content, FilesOnVolume) or not content.append_only_folder:
+        return ""
+    folder = f"{VOLUME_FOLDER}/{content.folder}/{content.append_only_folder}"
+    check = "$(command -v redis-check-aof || command -v valkey-check-aof)"
+    return (
+        f"grep ' type i$' {folder}/{AOF_MANIFEST} > {folder}/{INCREMENTS}\n"
+        f"{check} --truncate-to-timestamp {content.cut_at} {folder}/{INCREMENTS}\n"
+    )
 
 
 def _settings(password: str, content: Content | None) -> dict[str, str]:
@@ -286,7 +293,7 @@ def _await_loaded(
     container: Container, settings: Mapping[str, str], content: Content | None, report: Callable[[str], None]
 ) -> ScratchServer:
     """Wait until the server has loaded its content and answers."""
-    deadline = time.monotonic() + START_SECONDS
+    wait = Wait(f"scratch server {container.name}", START_SECONDS, POLL_SECONDS)
     problem = "it has not answered yet"
     server: ScratchServer | None = None
     while True:
@@ -302,24 +309,25 @@ def _await_loaded(
                 with server.client(2.0) as client:
                     info: Any = client.info("persistence")
                 if not info["loading"]:
-                    return _by_shortest_way(server, container.attrs["NetworkSettings"]["Networks"])
-                deadline = max(deadline, time.monotonic() + START_SECONDS)  # it makes progress
+                    return by_shortest_way(server, container, PORT)
+                wait.restart()
                 problem = f"loading, {info.get('loading_loaded_perc', '?')} % done"
                 report(problem)
             except redis.RedisError as error:
                 problem = str(error)
-        if time.monotonic() > deadline:
-            raise Unreachable(f"scratch server {container.name} is not ready after {START_SECONDS:g} s: {problem}")
-        time.sleep(POLL_SECONDS)
+                if problem.startswith("BUSY"):  # with a script that deletes the keys of slots
+                    wait.restart()
+        if not wait.pause(problem):
+            raise Unreachable(wait.timeout_message)
 
 
-def _by_shortest_way(server: ScratchServer, networks: Mapping[str, Mapping[str, Any]]) -> ScratchServer:
+def by_shortest_way(server: ScratchServer, container: Container, port: int) -> ScratchServer:
     """The same server at its own address, where this machine reaches that. A port that Docker publishes is served by a proxy,
     which takes as much processor time as the server."""
-    for network in networks.values():
-        if not is_redis_at((network["IPAddress"], PORT), DIRECT_SECONDS):
+    for network in container.attrs["NetworkSettings"]["Networks"].values():
+        if not network["IPAddress"] or not is_redis_at((network["IPAddress"], port), DIRECT_SECONDS):
             continue
-        direct = replace(server, host=network["IPAddress"], port=PORT)
+        direct = replace(server, host=network["IPAddress"], port=port)
         try:
             with direct.client(DIRECT_SECONDS) as client:
                 client.ping()  # the password shows that it is the same server

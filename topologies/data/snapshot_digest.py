@@ -6,29 +6,31 @@ from collections.abc import Callable
 from topologies.data.digest import Digest, boundaries_from
 from topologies.data.scratch_content import Content
 from topologies.data.scratch_server import ScratchServer, scratch_server
-from topologies.data.server_digest import DigestReader, Watch
+from topologies.data.server_digest import UNSHARED_CALL_MS, DigestReader, Watch
+from topologies.stack.inventory import Engine
 
 
 def digest_scratch(scratch: ScratchServer, boundaries_ms: tuple[int, ...] | None = None, watch: Watch = lambda _: None) -> Digest:
     """The digest of what a scratch server holds."""
     session = scratch.connect()
     try:
-        return DigestReader(session.ask, boundaries_ms or boundaries_from(time.time_ns() // 1_000_000), watch).read()
+        boundaries = boundaries_ms or boundaries_from(time.time_ns() // 1_000_000)
+        return DigestReader(session.ask, boundaries, watch, UNSHARED_CALL_MS).read()
     finally:
         session.close()
 
 
 def digest_snapshot(
     snapshot: Content,
-    image: str,
+    engine: Engine | str,
     owner: str,
     boundaries_ms: tuple[int, ...] | None = None,
     watch: Watch = lambda _: None,
     say: Callable[[str], None] = lambda _: None,
 ) -> Digest:
-    """Load a snapshot into a scratch server of `image` and read its digest; see `scratch_server` for the rest and what it raises.
+    """Load a snapshot into a scratch server of `engine` and read its digest; see `scratch_server` for the rest.
 
     Keys that have expired by now are not loaded, so they are no part of it.
     """
-    with scratch_server(owner, f"digest-{snapshot.name}", image, snapshot, say) as scratch:
+    with scratch_server(owner, f"digest-{snapshot.name}", engine, snapshot, say) as scratch:
         return digest_scratch(scratch, boundaries_ms, watch)

@@ -49,4 +49,4 @@ def extracted_moment(
 def _content(node: NodeRestorePlan, volume: str) -> FilesOnVolume:
     folder, _, chapter = node.folder.rpartition("/")
     source = f"aof:{node.folder}/{[one.name for one in node.increments]}/{node.at}"
-    return FilesOnVolume(str(node.shard), source, volume, folder, node.databases, append_only_folder=chapter, cut_at=node.at)
+    return FilesOnVolume(str(node.shard), source, volume, folder, node.databases, chapter, node.at, node.slots)

@@ -27,6 +27,9 @@ NODES, ARCHIVE = Path("/nodes"), Path("/archive")
 POSTPONED_SECONDS = 2.0
 """How long a server may delay writes to its file during a sync (`appendfsync everysec`)."""
 
+ATOMIC_MIGRATIONS = "cluster_slot_migration_active_tasks"
+"""In CLUSTER INFO since Redis 8.4; it also counts those that somebody started by hand."""
+
 CLOCK_STEP_SECONDS = 1.0
 """How far a clock may be set back without a gap in the archive: small corrections are frequent."""
 
@@ -62,7 +65,7 @@ def ask(link: Link) -> NodeAnswer:
             raise answer
         texts.append(text(answer))
     view = cluster_view(texts[0], texts[1], texts[2])
-    is_moving = bool(view.open_slots) or is_valid(lease, info)
+    is_moving = bool(view.open_slots) or is_valid(lease, info) or info_fields(texts[2]).get(ATOMIC_MIGRATIONS, "0") != "0"
     look = RoleRecord(now, primary and bool(view.slots), view.slots if primary else (), is_moving)
     return NodeAnswer(now, covered, look, history, is_rewriting)
 

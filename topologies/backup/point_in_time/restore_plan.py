@@ -91,6 +91,8 @@ class NodeRestorePlan:
     at: int
     folder: str = ""
     databases: int = DEFAULT_DATABASES
+    slots: Slots = ()
+    """What it served then, in a cluster."""
 
 
 @dataclass(frozen=True)
@@ -208,18 +210,18 @@ def plan_stack(archives: Sequence[NodeArchive], moment: int) -> StackRestorePlan
     if not _has(possible, moment):
         raise OutsideArchive(_refusal(moment, possible, archives))
     plans: list[NodeRestorePlan] = []
-    for one in sorted(_in_charge(archives, moment), key=lambda one: (one.shard, one.node)):
+    for one, slots in sorted(_in_charge(archives, moment), key=lambda found: (found[0].shard, found[0].node)):
         number = one.shard
         while number in {plan.shard for plan in plans}:  # a replica that came from another shard was promoted
             number += 1
-        plans.append(replace(plan_node(one, moment), shard=number))
+        plans.append(replace(plan_node(one, moment), shard=number, slots=slots))
     offsets = [one.clock_offset_seconds for one in archives]
     return StackRestorePlan(tuple(plans), moment, CRON_SECONDS + max(offsets) - min(offsets))
 
 
-def _in_charge(archives: Iterable[NodeArchive], moment: int) -> list[NodeArchive]:
-    """The nodes that served writes then. When two of them claimed the same slots, the one that was promoted later counts.
-    Raises OutsideArchive when slots remain without a node."""
+def _in_charge(archives: Iterable[NodeArchive], moment: int) -> list[tuple[NodeArchive, Slots]]:
+    """The nodes that served writes then, with their slots. When two of them claimed the same slots, the one that was promoted
+    later counts. Raises OutsideArchive when slots remain without a node."""
     serving = [(one, stretch.slots) for one in archives for stretch in _serving(one) if _holds(stretch, moment)]
     chosen: list[tuple[NodeArchive, Slots]] = []
     for one, slots in sorted(serving, key=lambda found: _since(found[0], moment), reverse=True):
@@ -229,7 +231,7 @@ def _in_charge(archives: Iterable[NodeArchive], moment: int) -> list[NodeArchive
     if served and (lost := uncovered(served)):
         explanation = f"nodes disagreed about who served slots {format_slots(lost)} then"
         raise OutsideArchive(f"{format_second(moment)} cannot be restored: {explanation}; use another second")
-    return [one for one, _ in chosen]
+    return chosen
 
 
 def _meet(one: Slots, other: Slots) -> bool:

@@ -1,11 +1,13 @@
-"""Only commands that depend on a field's expiry are rewritten; every other byte stays."""
+"""Only commands that depend on a field's expiry or on slots are rewritten; every other byte stays."""
 
 import io
 
 import pytest
 
-from topologies.data.field_renewals import FAR_FUTURE_MS, INCREMENT, has_renewals, keep_renewals, keep_renewals_in
+from topologies.data.append_only_rewrite import CORRECTIONS, needed_corrections, rewrite, rewrite_in_place
+from topologies.data.field_renewals import FAR_FUTURE_MS, INCREMENT
 from topologies.data.file_formats import encode_command
+from topologies.data.slot_deletions import DELETE_SLOTS, DELETE_SLOTS_SHA
 
 PERSIST = encode_command(b"hpersist", b"h", b"FIELDS", b"1", b"f")
 REWRITTEN = (
@@ -18,7 +20,7 @@ RDB = b"REDIS0012\x00\x01k" + bytes([len(LOOKALIKE)]) + LOOKALIKE + b"\xff" + by
 
 
 def rewritten(data):
-    return b"".join(keep_renewals(lambda: io.BytesIO(data)))
+    return b"".join(rewrite(lambda: io.BytesIO(data), CORRECTIONS))
 
 
 @pytest.mark.parametrize("before", [b"", b"#TS:5\r\n", encode_command(b"SET", b"k", PERSIST), RDB])
@@ -40,14 +42,27 @@ def test_only_the_condition_of_hsetex_goes():
 
 
 def test_a_renewal_is_found_across_chunks():
-    assert has_renewals(bytes([byte]) for byte in PERSIST)
+    assert needed_corrections([[bytes([byte]) for byte in PERSIST]]) == {CORRECTIONS[0]}
 
 
 def test_a_counter_is_rewritten_only_when_a_file_renews_fields(tmp_path):
     first, second = tmp_path / "1", tmp_path / "2"
     first.write_bytes(increment := encode_command(b"HINCRBY", b"h", b"f", b"1"))
     second.write_bytes(PERSIST)
-    keep_renewals_in([first])
+    rewrite_in_place([first])
     assert first.read_bytes() == increment
-    keep_renewals_in([first, second])
+    rewrite_in_place([first, second])
     assert b"EVALSHA" in first.read_bytes()
+
+
+@pytest.mark.parametrize(
+    ("command", "bounds"), [(b"TRIMSLOTS RANGES 2 0 4000 7 7", b"0 4000 7 7"), (b"cluster flushslot 12 ASYNC", b"12 12")]
+)
+def test_a_deletion_of_slots_becomes_a_script(tmp_path, command, bounds):
+    path, other = tmp_path / "1", encode_command(b"CLUSTER", b"SYNCSLOTS", b"FINISH")
+    path.write_bytes(encode_command(*command.split()) + other)
+    rewrite_in_place([path])
+    script = encode_command(b"SCRIPT", b"LOAD", DELETE_SLOTS) + encode_command(
+        b"EVALSHA", DELETE_SLOTS_SHA, b"0", *bounds.split()
+    )
+    assert path.read_bytes() == script + other
