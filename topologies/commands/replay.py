@@ -69,9 +69,9 @@ def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Say) -> N
         say(f"loading {origin}, and not the older {rdb}")
         return
     say(f"comparing {origin} with the newer {rdb}")
-    image, stack = inventory.engine.image, inventory.stack
-    loaded = digest_snapshot(snapshot, image, stack)
-    other = digest_snapshot(snapshot_file(rdb, snapshot.name, snapshot.databases), image, stack, loaded.boundaries_ms)
+    engine, stack = inventory.engine, inventory.stack
+    loaded = digest_snapshot(snapshot, engine, stack)
+    other = digest_snapshot(snapshot_file(rdb, snapshot.name, snapshot.databases), engine, stack, loaded.boundaries_ms)
     if differences := compare(loaded, other).differences:
         raise InvalidInput(
             f"{origin} and the newer {rdb} hold different data ({differences[0]}). Nothing was changed; "
@@ -117,6 +117,7 @@ def as_data(done: CopyResult) -> dict[str, object]:
         "keys_compared": done.comparison.compared,
         "keys_left_out": done.comparison.left_out,
         "fields_left_out": done.comparison.left_out_fields,
+        "module_values_left_out": done.comparison.left_out_values,
         "keys_expired": done.expired,
         "resumed": done.resumed,
     }
@@ -133,3 +134,5 @@ def show(done: CopyResult, stack: str) -> None:
         f"{done.verified_seconds:.1f} s the digest of {done.comparison.compared:,} keys was found the same"
         f"{not_compared(done.comparison.left_out, done.comparison.left_out_fields)}{expired if done.expired else ''}",
     )
+    if values := done.comparison.left_out_values:
+        console.print(f"{plural(values, 'key')} of modules: compared by name, type and expiry; the values passed a trial copy")

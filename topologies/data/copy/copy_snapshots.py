@@ -1,7 +1,7 @@
 """Copies snapshots into a running stack of any shape, key by key.
 
 Everything that can make it fail is checked before the stack is changed: all snapshots are loaded into scratch servers, read, and
-compared with what the stack can hold.
+compared with each other and with what the stack can hold. Keys of modules are copied once on trial.
 """
 
 import threading
@@ -15,6 +15,7 @@ from itertools import combinations
 from operator import add
 from typing import Any, TypeVar
 
+from topologies.data.copy.opaque_keys import require_faithful_copies
 from topologies.data.copy.snapshot_requirements import (
     library_conflict,
     loaded_keys,
@@ -27,17 +28,20 @@ from topologies.data.copy.snapshot_requirements import (
 from topologies.data.copy.stream import CopyNotes, CopyPosition, CopyProgress, stream
 from topologies.data.copy.target_readiness import require_disk, require_writable
 from topologies.data.copy.target_shards import TargetConnection, TargetShards, connect, disconnect, find_targets
-from topologies.data.digest import Comparison, Digest, boundaries_from, compare_until_certain, of_data
+from topologies.data.digest import Comparison, Digest, boundaries_from, compare_copies, compare_until_certain, of_data
 from topologies.data.scratch_content import Content
 from topologies.data.scratch_log import name_of, too_many_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
+from topologies.data.search_indexes import index_names, require_indexes
 from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
 from topologies.health.observation import observe
 from topologies.servers.capacity import Capacity, read_capacity
 from topologies.servers.node_connections import Fleet
+from topologies.servers.replies import databases_with_keys
 from topologies.stack.inventory import Access
+from topologies.waiting import Wait, wait_until
 
 WIDTH = 4
 """Snapshots that are loaded, and copied, at the same time."""
@@ -45,6 +49,11 @@ FAILOVER_SECONDS = 60.0
 """How long a stack may take until all keys have a primary again."""
 POLL_SECONDS = 0.5
 REPLICA_SECONDS = 120.0
+DELETE_STEP = """
+local step = redis.call('SCAN', ARGV[1], 'COUNT', 2000)
+for _, key in ipairs(step[2]) do redis.call('UNLINK', key) end
+return step[1]
+"""
 
 S = TypeVar("S")
 T = TypeVar("T")
@@ -108,6 +117,7 @@ def copy_into_stack(
         loaded = _load(stack, access, snapshots, say)
         _require_distinct_keys(snapshots, [one.scratch for one in loaded])
         require_room(access, shards, [one.scratch for one in loaded])
+        require_faithful_copies(access.inventory, [one.scratch for one in loaded if one.digest.opaque])
         resumed = resume and any(one.is_begun for one in loaded)
         if not resumed and not replace:
             require_empty(access, shards)
@@ -127,7 +137,9 @@ def copy_into_stack(
         redundant_seconds = time.monotonic() - began
         say("comparing digests")
         expected = reduce(add, (one.digest for one in loaded))
-        comparison = compare_until_certain(expected, lambda: digest_stack(access, expected.boundaries_ms, gently=False).total)
+        comparison = compare_until_certain(
+            expected, lambda: digest_stack(access, expected.boundaries_ms, gently=False).total, compare_copies
+        )
         all_keys = sum(one.scratch.ask_once(loaded_keys) for one in loaded)
     _require_equal(access, comparison)
     keys, size = sum(one.keys for one in positions), sum(one.bytes for one in positions)
@@ -153,7 +165,7 @@ def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: S
     inventory = access.inventory
 
     def load(snapshot: Content, _: CopyProgress) -> ScratchServer:
-        server = scratch_server(inventory.stack, f"replay-{snapshot.name}", inventory.engine.image, snapshot)
+        server = scratch_server(inventory.stack, f"replay-{snapshot.name}", inventory.engine, snapshot)
         scratch = server.__enter__()
         stack.push(server)
         say(f"snapshot {snapshot.name} is loaded")
@@ -209,7 +221,7 @@ def _require_distinct_keys(snapshots: Sequence[Content], scratches: Sequence[Scr
 
 def require_room(access: Access, shards: TargetShards, sources: Sequence[ScratchServer]) -> None:
     """Raises InvalidInput when the stack has too few databases or cannot hold all function libraries, CheckFailed when it has
-    too little memory or disk, or refuses writes."""
+    too little memory or disk, lacks Search indexes, or refuses writes."""
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         answers = fleet.each(lambda link: read_capacity(link, access.inventory))
     capacities = {name: answer for name, answer in answers.items() if isinstance(answer, Capacity)}
@@ -225,6 +237,8 @@ def require_room(access: Access, shards: TargetShards, sources: Sequence[Scratch
         )
     if problem := library_conflict(library for one in sources for library in one.ask_once(read_libraries)):
         raise InvalidInput(f"{problem}, which no stack of another shape can hold together. Nothing was changed")
+    if indexes := set[str]().union(*(one.ask_once(lambda session: index_names(session.ask)) for one in sources)):
+        require_indexes(indexes, _ask_targets(access, shards, lambda target: index_names(target.ask)), access.inventory.stack)
     needed: dict[str, float] = dict.fromkeys(capacities, 0.0)
     for found in _each(sources, lambda one, _: one.ask_once(lambda session: memory_by_target(session, shards))):
         for name, size in found.items():
@@ -248,8 +262,20 @@ def require_empty(access: Access, shards: TargetShards) -> None:
 
 
 def empty(access: Access, shards: TargetShards) -> None:
-    """Delete everything that the stack holds."""
-    _ask_targets(access, shards, lambda target: (target.ask("FLUSHALL", "ASYNC"), target.ask("FUNCTION", "FLUSH")))
+    """Delete all keys and functions of the stack. Its Search indexes stay."""
+    _ask_targets(access, shards, _empty_primary)
+
+
+def _empty_primary(target: TargetConnection) -> None:
+    target.ask("FUNCTION", "FLUSH")
+    if not index_names(target.ask):
+        target.ask("FLUSHALL", "ASYNC")
+        return
+    for database in databases_with_keys(target.info("keyspace")):  # FLUSHALL would drop the indexes
+        target.ask("SELECT", database)
+        cursor: Any = None
+        while cursor != b"0":
+            cursor = target.ask("EVAL", DELETE_STEP, 0, cursor or 0)
 
 
 # ---- copying ----------------------------------------------------------------------------------------------------------------
@@ -273,11 +299,10 @@ def _ask_targets(access: Access, shards: TargetShards, question: Callable[[Targe
 
 def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Say) -> CopyPosition:
     """Copy the keys of one snapshot; after a failover of a target, go on with its new primary."""
-    last = time.monotonic()
+    wait = Wait("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
 
     def progress(keys: int, size: int) -> None:
-        nonlocal last
-        last = time.monotonic()
+        wait.restart()
         watch(keys, size)
 
     session = snapshot.scratch.connect(DUMP_SECONDS)
@@ -291,10 +316,9 @@ def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Sa
                 finally:
                     disconnect(targets)
             except Unreachable as error:
-                if time.monotonic() - last > FAILOVER_SECONDS:
-                    raise
                 say(f"looking for the present primaries: {error}")
-                time.sleep(POLL_SECONDS)
+                if not wait.pause(error):
+                    raise
     finally:
         session.close()
 
@@ -302,20 +326,17 @@ def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Sa
 def _await_replicas(access: Access) -> None:
     """Wait until every replica has acknowledged what its primary had when this was called."""
     wanted: dict[str, int] = {}
-    deadline = time.monotonic() + REPLICA_SECONDS
-    while True:
+
+    def lagging() -> str:
         observation = observe(access)
         primaries = {node.name: link for node in observation.answering if node.is_primary and (link := node.replication)}
         behind = []
         for name, primary in primaries.items():
             offset = wanted.setdefault(name, primary.offset)
             behind += [f"{one.address} of {name}" for one in primary.replicas if one.state != "online" or one.offset < offset]
-        if primaries and not behind:
-            return
-        if time.monotonic() > deadline:
-            missing = ", ".join(behind) or "no primary answers"
-            raise CheckFailed(f"replicas do not have all data after {REPLICA_SECONDS:g} s: {missing}")
-        time.sleep(POLL_SECONDS)
+        return ", ".join(behind) if primaries else "no primary answers"
+
+    wait_until("the replicas to have all data", lagging, REPLICA_SECONDS, POLL_SECONDS)
 
 
 # ---- side by side -----------------------------------------------------------------------------------------------------------

@@ -1,6 +1,5 @@
 """Whether a stack can take a copy right now: its primaries accept writes, and its disks have room for the append-only files."""
 
-import time
 from collections import defaultdict
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +12,7 @@ from topologies.health.observation import observe
 from topologies.hosts.node_containers import DATA, Containers
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
+from topologies.waiting import Wait
 
 WRITE_PROBE = ("FUNCTION", "DELETE", "no-such-library")
 """A write that changes nothing, because no library can have a hyphen in its name."""
@@ -32,7 +32,7 @@ class Disk:
 
 def require_writable(access: Access, shards: TargetShards) -> None:
     """Raises CheckFailed when a primary refuses writes, as it does without enough replicas or with a full disk."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    wait = Wait("primaries to accept writes", PATIENCE_SECONDS, POLL_SECONDS)
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         while True:
             answers = fleet.each(lambda link: link.ask(*WRITE_PROBE))
@@ -43,9 +43,8 @@ def require_writable(access: Access, shards: TargetShards) -> None:
             ]
             if not refusals:
                 return
-            if time.monotonic() > deadline:
+            if not wait.pause(refusals[0]):
                 raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed; see redis-topologies status")
-            time.sleep(POLL_SECONDS)
 
 
 def require_disk(access: Access, data_bytes: Mapping[str, float]) -> None:
