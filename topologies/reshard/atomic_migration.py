@@ -1,10 +1,9 @@
 """Moves whole slots by the servers' own migration: they copy the keys, pause writes for a moment and switch over.
 
-Valkey 9 has CLUSTER MIGRATESLOTS, sent to the source; Redis 8.4 has CLUSTER MIGRATION IMPORT, sent to the target. The code for
-Redis follows the documentation and has not been tried on a server. When this process dies, the servers finish by themselves.
+Valkey 9 has CLUSTER MIGRATESLOTS, sent to the source; Redis 8.4 has CLUSTER MIGRATION IMPORT, sent to the target. When this
+process dies, the servers finish what they have begun.
 """
 
-import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
@@ -14,6 +13,7 @@ from topologies.reshard.method import Method
 from topologies.reshard.slot_plan import Move
 from topologies.servers.node_connections import Command, Fleet, Refused
 from topologies.servers.replies import items, pairs, text
+from topologies.waiting import Wait
 
 POLL_SECONDS = 0.05
 QUIET_SECONDS = 120.0
@@ -29,6 +29,23 @@ class Migration:
     name: str
     state: str
     message: str
+
+
+def batches(method: Method, moves: Sequence[Move]) -> list[list[Move]]:
+    """The moves in groups that can run at the same time. A node of Redis takes part in one migration at a time. Pure."""
+    if method != "redis":
+        return [list(moves)]
+    groups: list[list[Move]] = []
+    for move in moves:
+        free = (group for group in groups if _nodes(group).isdisjoint(_nodes([move])))
+        if (group := next(free, None)) is None:
+            groups.append(group := [])
+        group.append(move)
+    return groups
+
+
+def _nodes(moves: Iterable[Move]) -> set[str]:
+    return {name for move in moves for name in (move.source, move.target)}
 
 
 def start_commands(method: Method, cluster: ClusterSlots, moves: Iterable[Move]) -> list[tuple[str, Command]]:
@@ -47,7 +64,7 @@ def _bounds(move: Move) -> list[int]:
 
 
 def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence[Move], keep_lock: Callable[[], None]) -> None:
-    """Start the moves and wait until all have ended; `keep_lock` is called meanwhile.
+    """Start the moves of one batch and wait until all have ended; `keep_lock` is called meanwhile.
 
     Raises Unreachable with the server's reason when a migration fails, Undetermined when nothing changes any more.
     """
@@ -59,33 +76,33 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
             fleet.links[node].ask(*command)
         except Refused as error:
             raise Unreachable(f"{node} did not start to move slots: {error}") from None
-    nodes = sorted({node for node, _ in commands})
+    nodes = sorted(_nodes(moves) if method == "redis" else {node for node, _ in commands})
+    ended = wait_until_idle(fleet, method, nodes, keep_lock)
+    started = [migration for migration in ended if migration.name not in earlier]
+    if not started:
+        raise Unreachable(f"{', '.join(nodes)} have forgotten the migration that they began")
+    if failed := [migration for migration in started if migration.state not in SUCCEEDED]:
+        raise Unreachable("; ".join(f"a migration ended as {one.state}: {one.message.strip()}" for one in failed))
+
+
+def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_lock: Callable[[], None]) -> list[Migration]:
+    """Wait until all migrations of these nodes have ended, however they end; returns them. Raises Undetermined."""
+    wait = Wait("migrations of slots to make progress", QUIET_SECONDS, POLL_SECONDS)
     last: list[Migration] = []
-    deadline = time.monotonic() + QUIET_SECONDS
     while True:
-        now = [found for node in nodes for found in _migrations(fleet, method, node) if found.name not in earlier]
-        if now and all(migration.state in ENDED for migration in now):
-            failed = [migration for migration in now if migration.state not in SUCCEEDED]
-            if failed:
-                raise Unreachable("; ".join(f"a migration ended as {one.state}: {one.message.strip()}" for one in failed))
-            return
+        by_node = {node: _migrations(fleet, method, node) for node in nodes}
+        now = [migration for migrations in by_node.values() for migration in migrations]
+        running = sorted({migration.state for migration in now} - ENDED)
+        if not running:
+            if method == "redis":  # it would start a failed import again and again
+                cancel(fleet, method, [node for node in nodes if any(each.state == "failed" for each in by_node[node])])
+            return now
         if now != last:
-            last, deadline = now, time.monotonic() + QUIET_SECONDS
-        if time.monotonic() > deadline:
-            states = ", ".join(sorted({migration.state for migration in now})) or "none"
-            raise Undetermined(f"migrations of slots make no progress (states: {states}); look with redis-topologies status")
+            last = now
+            wait.restart()
         keep_lock()
-        time.sleep(POLL_SECONDS)
-
-
-def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_lock: Callable[[], None]) -> None:
-    """Wait until migrations that somebody started have ended, however they end."""
-    deadline = time.monotonic() + QUIET_SECONDS
-    while running := {one.name for node in nodes for one in _migrations(fleet, method, node) if one.state not in ENDED}:
-        if time.monotonic() > deadline:
-            raise Undetermined(f"{len(running)} migrations of slots still run after {QUIET_SECONDS:.0f} s")
-        keep_lock()
-        time.sleep(POLL_SECONDS)
+        if not wait.pause(", ".join(running)):
+            raise Undetermined(f"{wait.timeout_message}; look with `redis-topologies status`")
 
 
 def cancel(fleet: Fleet, method: Method, nodes: Iterable[str]) -> None:

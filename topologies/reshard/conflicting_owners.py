@@ -1,6 +1,5 @@
 """Who claims which slot while slots move: others who move slots at the same time, and old primaries that come back."""
 
-import time
 from collections.abc import Collection
 
 from topologies.errors import Unreachable
@@ -8,6 +7,7 @@ from topologies.health.slots import ClusterSlots
 from topologies.reshard.journal import JournalEntry
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text
+from topologies.waiting import Wait
 
 BUMPS = 2
 POLL_SECONDS = 0.05
@@ -55,7 +55,7 @@ def raise_epoch(fleet: Fleet, successor: str, other: str) -> None:
     """
     for _ in range(BUMPS):
         for name in (other, successor):
-            deadline = time.monotonic() + BUMP_SECONDS
+            wait = Wait(f"{name} to raise its epoch", BUMP_SECONDS, POLL_SECONDS)
             fleet.links[name].ensure_ours()
-            while not text(fleet.links[name].ask("CLUSTER", "BUMPEPOCH")).startswith("BUMPED") and time.monotonic() < deadline:
-                time.sleep(POLL_SECONDS)
+            while not text(fleet.links[name].ask("CLUSTER", "BUMPEPOCH")).startswith("BUMPED") and wait.pause():
+                pass

@@ -28,6 +28,7 @@ from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import Reply, Slots, items, ranges_of, slots_in, text
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.runs import is_dead, this_run
+from topologies.waiting import Wait
 
 LEASE_SECONDS = 10.0
 RENEW_SECONDS = 2.0
@@ -186,18 +187,17 @@ class Journal:
 
     def wait_for_lock(self, report: Callable[[str], None]) -> JournalState:
         """Take the lock, also that of a process which may have died: wait as long as its lease can last. Raises Busy."""
-        deadline = time.monotonic() + LEASE_SECONDS + 1
+        wait = Wait("the lock for moving slots", LEASE_SECONDS + 1, POLL_SECONDS)
         reported = False
         while True:
             try:
                 return self.lock()
             except Busy as error:
-                if time.monotonic() > deadline:
-                    raise
                 if not reported:
                     report(str(error).split(". ", maxsplit=1)[0] + "; waiting until that lock ends")
                 reported = True
-                time.sleep(POLL_SECONDS)
+                if not wait.pause():
+                    raise
 
     def keep_lock(self) -> None:
         """Renew the lock, if this process has it, when that is due; raises Busy when another process took it."""

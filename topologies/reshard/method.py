@@ -10,6 +10,7 @@ Method = Literal["keys", "valkey", "redis"]
 """Key by key (MIGRATE), or whole slots by the migration of Valkey 9 or Redis 8.4."""
 
 REPLICATION_USER = "replication"
+MODULE_OPTION = "handle-atomic-slot-migration"
 SENT_BY_VALKEY: tuple[Command, ...] = (
     ("CLUSTER", "SYNCSLOTS", "ESTABLISH"),
     ("SELECT", "0"),
@@ -24,20 +25,26 @@ def choose_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
     """The best method that all primaries support.
 
     A source with Valkey logs in to the target as the user of replication and writes there. Where that user may not write, as in
-    stacks of earlier releases, slots move key by key.
+    stacks of earlier releases, slots move key by key. So they do when a module has not declared that it supports this.
     """
     questions: tuple[Command, ...] = (
         ("COMMAND", "INFO", "cluster|migrateslots"),
         ("COMMAND", "INFO", "cluster|migration"),
+        ("INFO", "modules"),
         *(("ACL", "DRYRUN", REPLICATION_USER, *command) for command in SENT_BY_VALKEY),
     )
     answers = list(fleet.each(lambda link: link.ask_all(questions), cluster.primaries).values())
     if all(not isinstance(answer, ToolkitError) and _is_known(answer[0]) for answer in answers):
-        allowed = all(not isinstance(answer, ToolkitError) and set(map(str, answer[2:])) == {"OK"} for answer in answers)
+        allowed = all(not isinstance(answer, ToolkitError) and _allows_valkey(*answer[2:]) for answer in answers)
         return "valkey" if allowed else "keys"
     if all(not isinstance(answer, ToolkitError) and _is_known(answer[1]) for answer in answers):
         return "redis"
     return "keys"
+
+
+def _allows_valkey(modules: object, *dry_runs: object) -> bool:
+    lines = [line for line in str(modules).splitlines() if line.startswith("module:")]
+    return set(map(str, dry_runs)) == {"OK"} and all(MODULE_OPTION in line for line in lines)
 
 
 def _is_known(reply: object) -> bool:

@@ -28,6 +28,7 @@ from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import pairs
 from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
+from topologies.waiting import Wait
 
 Watch = Callable[[Progress], None]
 
@@ -187,7 +188,7 @@ class _Run:
     def _settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
         cluster = self._access.inventory.cluster
-        deadline = time.monotonic() + SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0)
+        wait = Wait("all slots to be served", SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0))
         while True:
             found = self.observe()
             self._remove_outdated_marks(found)
@@ -198,10 +199,9 @@ class _Run:
                 if waiting := [name for name in found.primaries if found.observation.of(name).unconfirmed]:
                     raise Unreachable(f"{', '.join(waiting)} came back and take no writes yet")
                 return found
-            except (Unreachable, CheckFailed):
-                if time.monotonic() > deadline:
+            except (Unreachable, CheckFailed) as error:
+                if not wait.pause(error):
                     raise
-            time.sleep(POLL_SECONDS)
             if self.has_lock:
                 self._keep_lock()
 
@@ -338,10 +338,11 @@ class _Run:
     def _move_whole_slots(
         self, cluster: ClusterSlots, method: Method, moves: Sequence[Move], sizes: Mapping[int, Size], progress: Progress
     ) -> None:
-        atomic_migration.migrate(self.fleet, method, cluster, moves, self._keep_lock)
-        size = total(moves, sizes)
-        progress.add(sum(len(move.slots) for move in moves), size.keys, size.bytes)
-        self._watch(progress)
+        for batch in atomic_migration.batches(method, moves):
+            atomic_migration.migrate(self.fleet, method, cluster, batch, self._keep_lock)
+            size = total(batch, sizes)
+            progress.add(sum(len(move.slots) for move in batch), size.keys, size.bytes)
+            self._watch(progress)
 
     def _keep_lock(self) -> None:
         """Renew the lock. A failure to reach the journal does not lose it: the lease is longer than a failover takes to begin."""

@@ -5,7 +5,6 @@ that is promoted earlier would not claim the slots, and nobody would serve them.
 until that moment, and at last everybody else.
 """
 
-import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -18,6 +17,7 @@ from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, slots_in
 from topologies.servers.slot_keys import count_keys
 from topologies.stack.inventory import Access
+from topologies.waiting import Wait
 
 REPLICA_SECONDS = 1.0
 REPLICA_POLL_SECONDS = 0.005
@@ -113,13 +113,12 @@ def _wait_for_replicas(
     """Wait until the replicas of both ends know who owns the slots; a replica that does not answer is skipped."""
     wanted = set(slots)
     for name in [replica for end in ends for replica in cluster.replicas_of(end)]:
-        deadline = time.monotonic() + REPLICA_SECONDS
+        wait = Wait(f"{name} to know the new owner", REPLICA_SECONDS, REPLICA_POLL_SECONDS)
         try:
-            while time.monotonic() < deadline:
+            while True:
                 answer: Any = links[name].ask("CLUSTER", "NODES")
                 line = next((node for node in cluster_nodes(answer.decode()) if node.node_id == node_id), None)
-                if line is None or wanted.issubset(slots_in(line.slots)):
+                if line is None or wanted.issubset(slots_in(line.slots)) or not wait.pause():
                     break
-                time.sleep(REPLICA_POLL_SECONDS)
         except ToolkitError:
             continue

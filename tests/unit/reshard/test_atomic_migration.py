@@ -20,3 +20,9 @@ def test_each_engine_gets_its_own_commands() -> None:
         "node-2-1",
         ["CLUSTER", "MIGRATION", "IMPORT", 1, 2, 5, 5],
     )
+
+
+def test_a_node_of_redis_is_in_one_migration_at_a_time():
+    moves = [Move(source, target, (slot,)) for slot, (source, target) in enumerate(["af", "bf", "cd", "da", "eb"])]
+    assert [[move.slots[0] for move in batch] for batch in atomic_migration.batches("redis", moves)] == [[0, 2, 4], [1, 3]]
+    assert atomic_migration.batches("valkey", moves) == [moves]
