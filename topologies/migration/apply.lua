@@ -8,9 +8,10 @@
 -- When one is missing, or the command fails, its keys become stale: they are noted, to be copied again, and deleted, so that the
 -- guards of later commands fail too. A key is therefore either right or absent.
 --
--- ARGV: key of the note, note, key of the set of stale keys, commands. Returns {stale keys as "database name", errors}.
+-- ARGV: key of the checkpoint, checkpoint, key of the set of stale keys, commands.
+-- Returns {stale keys as "database name", errors}.
 local find, sub, call, pcall = string.find, string.sub, redis.call, redis.pcall
-local note, stale_set, wire = ARGV[1], ARGV[3], ARGV[4]
+local checkpoint, stale_set, wire = ARGV[1], ARGV[3], ARGV[4]
 local place, database, stale, errors = 1, '0', {}, {}
 
 local function next_command()
@@ -52,12 +53,12 @@ local function run(words)
   return false
 end
 
--- The notes must neither go with the keys of a database nor move with them.
+-- The checkpoints must neither go with the keys of a database nor move with them.
 local function run_on_databases(words)
   call('SELECT', 0)
   local members = call('SMEMBERS', stale_set)
   call('DEL', stale_set)
-  call('DEL', note)
+  call('DEL', checkpoint)
   call('SELECT', database)
   run(words)
   local swapped = words[1] == 'SWAPDB' and {[words[2]] = words[3], [words[3]] = words[2]} or {}
@@ -96,6 +97,6 @@ while place <= #wire do
   end
 end
 call('SELECT', 0)
-call('SET', note, ARGV[2])
+call('SET', checkpoint, ARGV[2])
 if #wire > 1048576 then collectgarbage() end  -- Redis 8 counts what scripts leave behind as memory
 return {stale, errors}

@@ -8,14 +8,12 @@ from dataclasses import dataclass
 from functools import partial, reduce
 from operator import add
 
-from topologies.data.digest import MODULUS, NEVER, Comparison, Digest, Part, add_parts, boundaries_from, compare
-from topologies.data.server_digest import DigestReader
+from topologies.data.digest import NEVER, Comparison, Digest, add_parts, boundaries_from, compare_copies
+from topologies.data.server_digest import UNSHARED_CALL_MS, DigestReader
 from topologies.migration.server_flow import Flow
 from topologies.migration.stream_commands import Key
 
 BREATH_SECONDS = 0.5
-CALL_MS = 100
-"""Neither side has clients that would wait."""
 
 
 @dataclass(frozen=True)
@@ -39,12 +37,15 @@ class Compared:
 
 
 def compare_everything(flows: Sequence[Flow], now_ms: int) -> Comparison:
-    """Compare all keys, and the function libraries. Every flow must have reached its relay, which must be frozen."""
-    reader = partial(DigestReader, boundaries_ms=boundaries_from(now_ms), call_ms=CALL_MS)
+    """Compare all keys, and the function libraries. Every flow must have reached its relay, which must be frozen.
+
+    When the result has `left_out_values`, the caller has to copy the opaque keys again.
+    """
+    reader = partial(DigestReader, boundaries_ms=boundaries_from(now_ms), call_ms=UNSHARED_CALL_MS)
 
     def read_target(shard: str) -> Digest:
         writer = flows[0].writer(shard)
-        own = reader(writer.ask).read_keys({0: [key for flow in flows for key in flow.writer(shard).note_keys]})
+        own = reader(writer.ask).read_keys({0: [key for flow in flows for key in flow.writer(shard).checkpoint_keys]})
         return _without(reader(writer.ask).read(), own)
 
     def read_source(flow: Flow) -> Digest:
@@ -58,7 +59,7 @@ def compare_everything(flows: Sequence[Flow], now_ms: int) -> Comparison:
 
 def compare_keys(flows: Sequence[Flow], keys: Sequence[set[Key]], now_ms: int) -> Comparison:
     """Compare the given keys of each flow; otherwise the same."""
-    reader = partial(DigestReader, boundaries_ms=boundaries_from(now_ms), call_ms=CALL_MS)
+    reader = partial(DigestReader, boundaries_ms=boundaries_from(now_ms), call_ms=UNSHARED_CALL_MS)
     by_shard: dict[str, dict[int, list[bytes]]] = defaultdict(lambda: defaultdict(list))
     by_flow: list[dict[int, list[bytes]]] = []
     for flow, chosen in zip(flows, keys, strict=True):
@@ -84,10 +85,9 @@ def _compare(
             for flow in flows:
                 flow.acknowledge()
         digests = [job.result() for job in jobs]
-    return compare(reduce(add, digests[: len(sources)]), reduce(add, digests[len(sources) :]))
+    return compare_copies(reduce(add, digests[: len(sources)]), reduce(add, digests[len(sources) :]))
 
 
 def _without(digest: Digest, keys: Digest) -> Digest:
     """A digest without some keys that never expire."""
-    less = add_parts(keys.parts.values())
-    return digest + Digest(digest.boundaries_ms, {NEVER: Part(-less.keys, MODULUS - less.total)}, began_ms=digest.began_ms)
+    return digest + Digest(digest.boundaries_ms, {NEVER: -add_parts(keys.parts.values())}, began_ms=digest.began_ms)

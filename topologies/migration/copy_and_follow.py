@@ -1,11 +1,11 @@
 """Copies a running source into a stack and keeps it up to date, until the cut-over."""
 
-import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 
 from topologies.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
 from topologies.data.copy.copy_snapshots import FAILOVER_SECONDS, POLL_SECONDS, empty, require_empty, require_room
+from topologies.data.copy.opaque_keys import require_faithful_copies
 from topologies.data.copy.target_shards import TargetMoved, TargetShards, connect, disconnect, find_targets
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import observe
@@ -21,7 +21,7 @@ from topologies.migration.relay import (
     ReplicationRefused,
     find_relays,
     forget_everything,
-    relay_image,
+    relay_engine,
     start_relays,
 )
 from topologies.migration.release import release_source
@@ -36,6 +36,7 @@ from topologies.servers.replies import data_memory_bytes, info_fields, text
 from topologies.stack.inventory import Access
 from topologies.stack.lock import MIGRATION
 from topologies.stack.stack import locks_of
+from topologies.waiting import Wait
 
 MOST_BEGINNINGS = 3
 
@@ -114,7 +115,8 @@ def _require_movable(source: Source, access: Access, say: Say) -> None:
     """Everything that can be checked before the source is read. `plan` foresees the same (obstacles.py)."""
     _require_other_servers(source, access, _present_targets(access, say))
     require_same_time(source, stack_as_source(access))
-    require_no_obstacle(source, access.inventory.engine.name, access.inventory.engine.version)
+    engine = access.inventory.engine
+    require_no_obstacle(source, engine.name, engine.version, stack_as_source(access))
 
 
 def _require_other_servers(source: Source, access: Access, shards: TargetShards) -> None:
@@ -157,6 +159,7 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Say,
         require_empty(access, _present_targets(access, say))
     relays, mirror = _connect(source, access, say, report)
     require_room(access, _present_targets(access, say), [relay.server for relay in relays])
+    require_faithful_copies(access.inventory, [relay.server for relay in relays])
     say(f"closing stack {stack} to applications, and emptying it")
 
     def last_look() -> None:
@@ -200,26 +203,25 @@ def require_limits(access: Access, say: Say, coming_bytes: int = 0) -> None:
 
 def _present_targets(access: Access, say: Say) -> TargetShards:
     """The primaries of the stack; waits while a failover lasts."""
-    deadline, said = time.monotonic() + FAILOVER_SECONDS, False
+    wait, said = Wait("the primaries of the stack", FAILOVER_SECONDS, POLL_SECONDS), False
     while True:
         try:
             return find_targets(access)
         except Unreachable as error:
-            if time.monotonic() > deadline:
-                raise
             if not said:
                 say(f"going on when that is over: {error}")
             said = True
-            time.sleep(POLL_SECONDS)
+            if not wait.pause(error):
+                raise
 
 
 def _connect(source: Source, access: Access, say: Say, report: Report) -> tuple[list[Relay], Mirror | None]:
     """Relays that have the data of the source, through a mirror where it accepts no replica."""
-    stack, image = access.inventory.stack, relay_image(source, access.inventory.engine)
+    stack, engine = access.inventory.stack, relay_engine(source, access.inventory.engine)
     forget_everything(stack)
 
     def connect(feed: Source, is_mirrored: bool) -> list[Relay]:
-        relays = start_relays(stack, TO_STACK, image, feed)
+        relays = start_relays(stack, TO_STACK, engine, feed)
         write_record(stack, Record(source, is_mirrored=is_mirrored))
         _await_copies(relays, report)
         return relays
@@ -229,7 +231,7 @@ def _connect(source: Source, access: Access, say: Say, report: Report) -> tuple[
         return connect(source, is_mirrored=False), None
     except ReplicationRefused as error:
         say(f"{error}\nreading its keys instead, and each one again when the source reports that it has changed")
-    mirror = open_mirror(stack, image, source)
+    mirror = open_mirror(stack, engine, source)
     mirror.await_complete(lambda keys: report(Status("reading the keys of the source", keys=keys)))
     return connect(mirror.source, is_mirrored=True), mirror
 
@@ -249,7 +251,7 @@ def _left(source: Source, access: Access, say: Say, report: Report) -> Flows | N
     except CheckFailed:  # for example because the password was changed; new relays say it again when it is not that
         return None
     # A new mirror process writes every key again, more than a relay keeps: the flows follow meanwhile.
-    mirror = open_mirror(stack, relay_image(source, access.inventory.engine), source) if record.is_mirrored else None
+    mirror = open_mirror(stack, relay_engine(source, access.inventory.engine), source) if record.is_mirrored else None
     return Flows(relays, stack_as_target(access), say, report, mirror)
 
 

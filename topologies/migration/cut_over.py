@@ -24,7 +24,7 @@ from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, forget_ever
 from topologies.migration.release import open_source, present_source, writable_source
 from topologies.migration.return_risk import find_return_risk, require_same_data
 from topologies.migration.source import Source, no_return_to
-from topologies.migration.source_flows import Flows, Report, Say, Status, now_ms, remove_notes
+from topologies.migration.source_flows import Flows, Report, Say, Status, now_ms, remove_checkpoints
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
 from topologies.servers.closed_for_restore import CHECK, is_for_migration
@@ -158,7 +158,7 @@ def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch |
                     )
                 present = stack_as_source(access)
                 require_same_time(source, present)
-                require_no_obstacle(present, source.engine, source.version)
+                require_no_obstacle(present, source.engine, source.version, source)
                 open_stack(access, record)
                 record = _refuse_again(stack, record, old)
                 result = _copy_back(access, record, old, discard, say, report)
@@ -199,11 +199,11 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
         present = stack_as_source(access)
         say("connecting to the stack as a replica")
         resources.callback(stop_relays, stack, FROM_STACK)
-        relays = start_relays(stack, FROM_STACK, access.inventory.engine.image, present)
+        relays = start_relays(stack, FROM_STACK, access.inventory.engine, present)
         for relay in relays:
             relay.await_copy(lambda received, expected: report(Status("receiving the data of the stack", received, expected)))
-        remove_notes(target, len(relays))
-        resources.enter_context(_no_notes_after_failure(target, len(relays)))
+        remove_checkpoints(target, len(relays))
+        resources.enter_context(_no_checkpoints_after_failure(target, len(relays)))
         flows = Flows(relays, target, say, report)
         resources.callback(flows.close)
         flows.open()
@@ -223,7 +223,7 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
 
                 def open_source_again() -> None:
                     note_return()
-                    flows.remove_notes()
+                    flows.remove_checkpoints()
                     old.allow(record.users)
 
                 yield Steps(close_stack, open_source_again)
@@ -256,13 +256,13 @@ def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:
 
 
 @contextmanager
-def _no_notes_after_failure(source: Target, flows: int) -> Iterator[None]:
+def _no_checkpoints_after_failure(source: Target, flows: int) -> Iterator[None]:
     """Leave no key of ours at the source: another return begins anew."""
     try:
         yield
     except BaseException:
         with suppress(ToolkitError):  # whatever opens the source later removes them, too
-            remove_notes(source, flows)
+            remove_checkpoints(source, flows)
         raise
 
 
@@ -339,7 +339,7 @@ def open_stack(access: Access, record: Record) -> None:
     observation = observe(access)
     if not all(is_for_migration(node.closed_for) for node in observation.closed_nodes):
         observation.require_open("the migration")
-    remove_notes(stack_as_target(access), len(record.source.primaries))
+    remove_checkpoints(stack_as_target(access), len(record.source.primaries))
     containers, nodes = Containers(access.inventory), access.inventory.data_nodes
     try:
         open_nodes(access, containers, nodes)

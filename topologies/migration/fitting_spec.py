@@ -6,14 +6,21 @@ from typing import Any
 
 import yaml
 
-from topologies.backup.restore.compatibility import version_of
 from topologies.byte_sizes import MIB, write_bytes
-from topologies.migration.obstacles import VECTOR_SETS, has_feature
+from topologies.migration.obstacles import BUNDLED_MODULES, VECTOR_SETS
 from topologies.migration.source import no_return_to
 from topologies.migration.source_facts import SourceFacts
-from topologies.spec.fields.stack import DEFAULT_VERSIONS, ReplicationSpec, Spec
+from topologies.spec.engine_versions import (
+    UNRECORDED_VERSIONS,
+    reads_data_of,
+    release,
+    tested_versions,
+    version_key,
+    version_notes,
+)
+from topologies.spec.fields.stack import ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
-from topologies.spec.server_parameters import OWNED, catalogue, parameter_defaults
+from topologies.spec.server_parameters import OWNED, parameter_defaults
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import DEFAULT_DATABASES
 
@@ -69,14 +76,23 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
             else:
                 accepted[name] = value
         data |= {section: accepted} if accepted else {}
+    notes += version_notes(facts.engine, data["engine"]["version"]) if "version" in data["engine"] else ()
     return FittingSpec(data, (*notes, *unfit(facts, Spec.model_validate(data))))
 
 
 def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
     """What of the source will not work in a stack with this spec, or not as before."""
-    built_in = (VECTOR_SETS,) if has_feature(VECTOR_SETS, spec.engine.name, spec.engine.version) else ()
-    for name in sorted(facts.modules.difference(built_in)):
-        yield f"the module {name} is not part of the toolkit's images: its keys cannot be copied, and its commands are missing"
+    own, target = release(facts.engine, facts.version), release(spec.engine.name, spec.engine.version)
+    if own.name == target.name and not reads_data_of(target, own):
+        yield (
+            f"the source has {own}, and the stack the older {target}: newer commands and types are missing there. To keep them, "
+            f'set engine.version to "{_engine(facts).get("version", own.version)}"'
+        )
+    for name in sorted(facts.modules - {VECTOR_SETS}):
+        where = "the official images of Redis 8 and valkey-bundle load it" if name in BUNDLED_MODULES else "name an image with it"
+        yield f"the source has the module {name}, which the stack needs for its keys and commands: {where}; see engine.modules"
+    if "search" in facts.modules:
+        yield "Search indexes are not copied: create them with FT.CREATE on every primary of the stack before `run`"
     used = {name: count for name, count in facts.calls.items() if name in SEVERAL_KEYS}
     if spec.topology == "cluster" and facts.topology != "cluster" and used:
         listed = ", ".join(f"{name.upper()} ({count:,})" for name, count in sorted(used.items(), key=lambda one: -one[1])[:8])
@@ -95,10 +111,12 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
 
 
 def _engine(facts: SourceFacts) -> dict[str, str]:
-    """The same engine; the default version unless the source is newer."""
-    default = DEFAULT_VERSIONS[facts.engine]
-    newer = version_of(facts.version) > version_of(default) and catalogue(facts.engine, facts.major_minor)
-    return {"name": facts.engine, "version": facts.major_minor if newer else default}
+    """The same engine, and never an older version. Without a version, a stack gets at least the unrecorded one."""
+    own = version_key(facts.version)
+    if own <= version_key(UNRECORDED_VERSIONS[facts.engine]):
+        return {"name": facts.engine}
+    tested = [version for version in tested_versions(facts.engine) if version_key(version) >= own]
+    return {"name": facts.engine, "version": tested[-1] if tested else facts.major_minor}
 
 
 def _persistence(config: Mapping[str, str]) -> dict[str, Any]:
@@ -111,7 +129,9 @@ def _persistence(config: Mapping[str, str]) -> dict[str, Any]:
 
 def _parameters(facts: SourceFacts, engine: Mapping[str, str], topology: str) -> dict[str, Any]:
     """Parameters with another value than the source's own engine gives them, as far as that is on record."""
-    usual = parameter_defaults(facts.engine, facts.major_minor) or parameter_defaults(engine["name"], engine["version"])
+    usual = parameter_defaults(facts.engine, facts.major_minor) or parameter_defaults(
+        engine["name"], engine.get("version", UNRECORDED_VERSIONS[engine["name"]])
+    )
     found: dict[str, Any] = {
         name: value
         for name, value in sorted(facts.config.items())

@@ -27,6 +27,8 @@ from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, bi
 from topologies.migration.stream_commands import Key
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
+from topologies.stack.inventory import Engine
+from topologies.waiting import Wait
 
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""
@@ -77,12 +79,11 @@ class KeyFollower:
     def settle(self, seconds: float) -> None:
         """Wait until everything that has changed before this call was read."""
         self._marks += 1
-        wanted, deadline = self._marks, time.monotonic() + seconds
+        wanted, wait = self._marks, Wait(f"the last changes of {self._name}", seconds, WAIT_SECONDS / 10)
         while self._seen < wanted:
             self._raise_problem()
-            if time.monotonic() > deadline:
-                raise Unreachable(f"the last changes of {self._name} were not read within {seconds:g} s")
-            time.sleep(WAIT_SECONDS / 10)
+            if not wait.pause():
+                raise Unreachable(wait.timeout_message)
 
     def close(self) -> None:
         self._stop.set()
@@ -259,13 +260,13 @@ class Mirror:
         return int(self._server.server.ask_once(server_fields)["master_repl_offset"])
 
 
-def open_mirror(stack: str, image: str, source: Source) -> Mirror:
+def open_mirror(stack: str, engine: Engine | str, source: Source) -> Mirror:
     """Begin to follow a source; goes on with the mirror that an earlier command has left."""
     require_notifications(source)
     servers = find_relays(stack, MIRROR)
     if not servers:
         databases = max(server.databases for server in source.primaries)
         nobody = Source("standalone", source.engine, source.version, (SourceServer("", 0, databases=databases),), Login())
-        servers = start_relays(stack, MIRROR, image, nobody)
+        servers = start_relays(stack, MIRROR, engine, nobody)
         servers[0].await_start()
     return Mirror(servers[0], source)

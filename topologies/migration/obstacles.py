@@ -1,73 +1,98 @@
 """What keeps the data of a source from moving. `run` and `back` look before they change anything, and `plan` foresees it."""
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
+from itertools import islice
+from typing import Any
 
-from topologies.backup.restore.compatibility import version_of
+from topologies.data.copy.opaque_keys import READABLE_TYPES
 from topologies.data.copy.snapshot_requirements import library_conflict, read_libraries
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
 from topologies.migration.notifications import require_notifications
-from topologies.migration.relay import relay_image
 from topologies.migration.source import Source
 from topologies.migration.source_facts import SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
-from topologies.migration.source_server import SourceConnection, binary_connection
+from topologies.migration.source_server import SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import OLDEST
-from topologies.plan.nodes import image_of
 from topologies.servers.capacity import Capacity
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, items
+from topologies.spec.engine_versions import Release, reads_data_of, release
 from topologies.spec.fields.stack import Spec
-from topologies.stack.inventory import Engine, database_limit
+from topologies.stack.inventory import database_limit
 
-CORE_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash", b"stream", b"none"})
+CORE_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash", b"stream"})
 VECTOR_SETS = "vectorset"
 """The name of the module that every Redis 8 has, and of its type."""
-SINCE: Mapping[str, Mapping[str, tuple[int, int]]] = {
-    VECTOR_SETS: {"redis": (8, 0)},
-    "field expiry": {"redis": (7, 4), "valkey": (9, 0)},
-}
+BUNDLED_MODULES = frozenset({"ReJSON", "search", "timeseries", "bf", "json"})
+"""The modules of the official images, by the names that servers report."""
 SCAN_COUNT = 1000
 CLOCK_TOLERANCE_SECONDS = 1.0
 
 
-def has_feature(feature: str, engine: str, version: str) -> bool:
-    return engine in SINCE[feature] and version_of(version) >= SINCE[feature][engine]
+def require_no_obstacle(source: Source, engine: str, version: str, target: Source | None = None) -> None:
+    """Raises CheckFailed when the source holds something that servers of this engine and version cannot take.
 
-
-def require_no_obstacle(source: Source, engine: str, version: str) -> None:
-    """Raises CheckFailed when the source holds something that servers of this engine and version cannot take."""
-    if found := [*_data_obstacles(source, read_facts(source), engine, version)]:
+    If the servers of `target` load modules, the relay shows whether those are the right ones, still before any change.
+    """
+    with_modules = target is not None and bool(read_facts(target).modules - {VECTOR_SETS})
+    if found := [*_data_obstacles(source, read_facts(source), release(engine, version), with_modules)]:
         raise CheckFailed(f"{'; '.join(found)}. Nothing was changed")
 
 
-def _data_obstacles(source: Source, facts: SourceFacts, engine: str, version: str) -> Iterator[str]:
-    if facts.expiring_fields and not has_feature("field expiry", engine, version):
+def _data_obstacles(source: Source, facts: SourceFacts, target: Release, with_modules: bool) -> Iterator[str]:
+    if facts.expiring_fields and not target.can("field_expiry"):
         yield (
-            f"{facts.expiring_fields:,} hashes have fields that expire, which {engine} {version} does not have: use Redis 7.4 or "
+            f"{facts.expiring_fields:,} hashes have fields that expire, which {target} does not have: use Redis 7.4 or "
             "Valkey 9 or later, or take the expiry away with HPERSIST"
         )
-    known = CORE_TYPES | ({VECTOR_SETS.encode()} if has_feature(VECTOR_SETS, engine, version) else set())
-    if modules := facts.modules - {name.decode() for name in known}:
-        for server in source.primaries:
-            with closing(binary_connection(server, source.login)) as connection:
-                found = next(((name, kind) for name, kind in _types(connection, modules) if kind not in known), None)
-            if found:
-                name, kind = (word.decode(errors="backslashreplace") for word in found)
-                yield f"key {name} on {server} has the type {kind} of a module, which cannot be copied: delete such keys there"
-                return
+    own = release(facts.engine, facts.version)
+    if not reads_data_of(target, own):  # only what pack_as_commands.lua can write
+        remedy = f"use a target with {own} or later, or"
+        for server, name, kind in islice(_keys_of_other_types(source, CORE_TYPES), 1):
+            yield f"key {name} on {server} has the type {kind}, which cannot be copied to {target}: {remedy} delete such keys"
+        for server, name in islice(_streams_with_released_entries(source), 1) if own.can("arrays") else ():
+            yield f"stream {name} on {server} has entries that XNACK has released, which {target} lacks: {remedy} claim them"
+    elif facts.modules - {VECTOR_SETS} and not with_modules:
+        for server, name, kind in islice(_keys_of_other_types(source, READABLE_TYPES), 1):
+            yield (
+                f"key {name} on {server} has the type {kind} of a module that the target lacks: name it in engine.modules, or "
+                "delete such keys"
+            )
 
 
-def _types(connection: ScratchConnection, modules: frozenset[str]) -> Iterator[tuple[bytes, bytes]]:
-    """The keys that may belong to these modules, with their types. Only of vector sets is the name of the type known."""
-    only = ("TYPE", VECTOR_SETS) if modules == {VECTOR_SETS} else ()
-    for database in databases_with_keys(info_fields(bytes(connection.ask("INFO", "keyspace")).decode())):
-        connection.ask("SELECT", database)
-        cursor = None
-        while cursor != b"0":
-            cursor, names = connection.ask("SCAN", cursor or 0, "COUNT", SCAN_COUNT, *only)
-            yield from zip(names, connection.ask_all([("TYPE", name) for name in names]) if names else (), strict=True)
+def _keys_of_other_types(source: Source, types: Collection[bytes]) -> Iterator[tuple[SourceServer, str, str]]:
+    for server, connection, names in _scan(source):
+        for name, kind in zip(names, connection.ask_all([("TYPE", name) for name in names]), strict=True):
+            if kind not in types and kind != b"none":
+                yield server, name.decode(errors="backslashreplace"), kind.decode(errors="backslashreplace")
+
+
+def _streams_with_released_entries(source: Source) -> Iterator[tuple[SourceServer, str]]:
+    for server, connection, names in _scan(source, "TYPE", "stream"):
+        for name in names:
+            with suppress(Refused):  # it is gone
+                stream = connection.ask("XINFO", "STREAM", name, "FULL", "COUNT", 1)
+                if any(_field(group, b"nacked-count") for group in _field(stream, b"groups")):
+                    yield server, name.decode(errors="backslashreplace")
+
+
+def _field(flat: Sequence[Any], name: bytes) -> Any:
+    return dict(zip(flat[::2], flat[1::2], strict=True)).get(name)
+
+
+def _scan(source: Source, *options: str) -> Iterator[tuple[SourceServer, ScratchConnection, list[bytes]]]:
+    """The keys of a source in batches, each with a connection to its database."""
+    for server in source.primaries:
+        with closing(binary_connection(server, source.login)) as connection:
+            for database in databases_with_keys(info_fields(bytes(connection.ask("INFO", "keyspace")).decode())):
+                connection.ask("SELECT", database)
+                cursor = None
+                while cursor != b"0":
+                    cursor, names = connection.ask("SCAN", cursor or 0, "COUNT", SCAN_COUNT, *options)
+                    if names:
+                        yield server, connection, names
 
 
 # ---- clocks -----------------------------------------------------------------------------------------------------------------
@@ -110,10 +135,9 @@ def _read_clock(connection: SourceConnection) -> tuple[float, float]:
 
 def foresee_refusals(source: Source, facts: SourceFacts, spec: Spec) -> Iterator[str]:
     """Why `run` would refuse to copy the source into a stack with this spec."""
-    engine = Engine(name=spec.engine.name, version=spec.engine.version, image=image_of(spec), image_id="")
-    yield from _failure(lambda: relay_image(source, engine))
     yield from size_obstacles(facts, spec)
-    yield from _data_obstacles(source, facts, engine.name, engine.version)
+    target = release(spec.engine.name, spec.engine.version)
+    yield from _data_obstacles(source, facts, target, with_modules=facts.modules - {VECTOR_SETS} <= BUNDLED_MODULES)
     yield from _failure(lambda: require_same_time(source))
     if problem := library_conflict(_libraries(source)):
         yield problem

@@ -13,28 +13,31 @@ import tarfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from docker.errors import DockerException, ImageNotFound, NotFound
+from docker.errors import APIError, DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
 
-from topologies.backup.restore.compatibility import reading_problem, version_of
+from topologies.backup.restore.compatibility import reading_problem
 from topologies.data.scratch_content import USER_ID
-from topologies.data.scratch_server import ScratchConnection, ScratchServer
+from topologies.data.scratch_server import ScratchConnection, ScratchServer, by_shortest_way, image_and_command
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts import owned_objects
+from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
+from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_server import Login, SourceServer
 from topologies.plan.nodes import image_of
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.replies import info_fields
-from topologies.spec.checks.engine import OWN_VERSIONS
+from topologies.spec.engine_versions import release, tested_versions, version_key
 from topologies.spec.fields.stack import EngineSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Engine
+from topologies.waiting import Wait, wait_until
 
 TO_STACK, FROM_STACK, MIRROR = "migration", "return of a migration", "mirror of a migration"
 """Purposes of relays: for the way into a stack, for the way back, and in place of a source that accepts no replica."""
@@ -58,9 +61,12 @@ LOG_LINES = 40
 BEGINNING, MOST_BEGINNINGS, MORE_LOG_LINES = "sync: Loading DB in memory", 3, 100
 """A line in which a server says that it gets all data, and how many among the last lines mean that it never ends."""
 REFUSALS = ("aborted replication", "NOPERM", "unknown command")
-OBSTACLES = ("Unable to AUTH", "RDB format", "Fatal")
+OBSTACLES = ("Unable to AUTH", "RDB format", "Fatal", "no matching module type")
 FAILURES = ("rror condition on socket", "rror reply to PING")
 """Parts of the lines in which a server says why it does not replicate: never, not with this login or version, or not now."""
+CONNECTED, NOT_CONNECTED = "connect for SYNC fired", ("rror condition on socket", "Unable to connect")
+ROUTE_SECONDS = 8.0
+"""How long a route to the source is tried before the next one."""
 MODULE_STATE = "AUX module data I can't load"
 """A module has written its own state into the snapshot, which it does also when nobody uses it."""
 
@@ -83,9 +89,34 @@ class Relay:
 
     def __init__(self, container: Container, port: int, password: str, number: int) -> None:
         self.number, self.password = number, password
-        self.address = (LOOPBACK, port)
         self.server = ScratchServer(str(container.name), LOOPBACK, port, -1, password)
         self._container = container
+
+    @property
+    def address(self) -> tuple[str, int]:
+        return self.server.host, self.server.port
+
+    def bypass_proxy(self) -> "Relay":
+        """Talk to the container itself where this machine can; see `by_shortest_way`."""
+        self._container.reload()
+        self.server = by_shortest_way(self.server, self._container, self.server.port)
+        return self
+
+    def has_route(self) -> bool:
+        """Whether it connects to the source, and this machine reaches it. Raises as `await_copy` does when it ends."""
+        wait = Wait(f"{self._container.name} to reach the source", ROUTE_SECONDS)
+        while True:
+            is_connected = self._line((CONNECTED,))
+            if self._info() and is_connected:
+                return True
+            if (not is_connected and self._line(NOT_CONNECTED)) or not wait.pause():
+                return False
+
+    def remove(self) -> str:
+        """Remove one that has no route; returns the reason from its log."""
+        reason = self._line(NOT_CONNECTED) or "no answer"
+        remove_container(self._container)
+        return reason
 
     def connect(self) -> ScratchConnection:
         return self.server.connect()
@@ -134,11 +165,7 @@ class Relay:
 
     def await_start(self) -> None:
         """Wait until it answers."""
-        deadline = time.monotonic() + SILENT_SECONDS
-        while not self._info():
-            if time.monotonic() > deadline:
-                raise Unreachable(f"{self._container.name} does not answer")
-            time.sleep(POLL_SECONDS)
+        wait_until(str(self._container.name), lambda: "" if self._info() else "no answer", SILENT_SECONDS, error=Unreachable)
 
     def _info(self) -> dict[str, str]:
         try:
@@ -193,53 +220,84 @@ def position(connection: ScratchConnection, *commands: Sequence[Any]) -> tuple[P
     return Position(fields["master_replid"], int(fields["master_repl_offset"]), int(words["db"])), replies
 
 
-def relay_image(source: Source, engine: Engine) -> str:
-    """The image of the target, or one of the source's engine where the target's cannot read the data of the source."""
+def relay_engine(source: Source, engine: Engine) -> Engine:
+    """The engine of the target, or that of the source where the target's cannot read its data. Raises Unreachable."""
     if not reading_problem((source.engine, source.version), (engine.name, engine.version)):
-        return engine.image
-    fitting = next((one for one in OWN_VERSIONS[source.engine] if version_of(one) >= source.version_number), None)
-    if fitting is None:
-        raise CheckFailed(
-            f"the toolkit has no image that reads the data of {source.engine} {source.version}: give the stack one of that "
-            "version with engine.image and engine.version"
-        )
-    return image_of(Spec(topology="standalone", engine=EngineSpec(name=source.engine, version=fitting)))
+        return engine
+    fitting = [version for version in tested_versions(source.engine) if version_key(version) >= source.version_number]
+    version = fitting[-1] if fitting else release(source.engine, source.version).version
+    image = image_of(Spec(topology="standalone", engine=EngineSpec(name=source.engine, version=version)))
+    return Engine(name=source.engine, version=version, image=image, image_id="")
 
 
-def start_relays(stack: str, purpose: str, image: str, source: Source) -> list[Relay]:
+def start_relays(stack: str, purpose: str, engine: Engine | str, source: Source) -> list[Relay]:
     """A relay for each primary of the source; removes those of earlier migrations of `stack`."""
     remove_relays(stack, purpose)
-    engine = docker_client(LOCAL_HOST)
+    client = docker_client(LOCAL_HOST)
+    image, command = image_and_command(engine, f"/{FOLDER}/{SETTINGS}")
     relays = []
-    for number, server in enumerate(source.primaries, start=1):
-        port, password = _free_port(), secrets.token_urlsafe(24)
-        files = {
-            SETTINGS: "".join(f"{name} {value}\n" for name, value in _settings(source.login, server, port, password).items()),
-            RELAY: json.dumps({"port": port, "password": password}),
-            CA: source.login.ca,
-            OWN_CERTIFICATE: _certificate(source.login),
-        }
-        try:
-            container = engine.containers.create(
-                image,
-                ["-ec", f"exec $(command -v redis-server || command -v valkey-server) /{FOLDER}/{SETTINGS}"],
-                entrypoint="sh",
+    try:
+        for number, server in enumerate(source.primaries, start=1):
+            description = ContainerDescription(
+                image=image,
+                command=["sh", "-ec", command],
                 name=f"redis-{stack}-relay-{number}-{secrets.token_hex(3)}",
-                user=f"{USER_ID}:{USER_ID}",
                 labels={**owned_objects.labels(purpose, stack), NUMBER: str(number)},
-                network_mode="host",  # it reaches what this machine reaches, also ports that are published on the loopback
-                cap_drop=["ALL"],
-                security_opt=["no-new-privileges"],
-                init=True,
+                writable_image=True,
+                memory_mib=None,
             )
-            container.put_archive("/", _pack(files))
-            container.start()
-        except ImageNotFound:
-            raise Unreachable(f"there is no image {image} for a replica of the source; run `make images`") from None
-        except DockerException as error:
-            raise Unreachable(f"no replica of the source can be made: {error}") from None
-        relays.append(Relay(container, port, password, number))
+            relays.append(_start_on_best_route(client, description, source.login, server))
+    except ImageNotFound:
+        raise Unreachable(f"there is no image {image} for a replica of the source; run `make images`") from None
+    except DockerException as error:
+        raise Unreachable(f"no replica of the source can be made: {error}") from None
     return relays
+
+
+def _start_on_best_route(client: Any, description: ContainerDescription, login: Login, server: SourceServer) -> Relay:
+    """Raises Unreachable when no route leads to the server."""
+    if not server.port:  # a mirror follows nobody
+        return _start(client, description, login, server, Route(DEFAULT_NETWORK, "", 0))
+    failures = []
+    for route in find_routes(client, server.host, server.port):
+        try:
+            relay = _start(client, description, login, server, route)
+        except APIError as error:
+            if isinstance(error, ImageNotFound):
+                raise
+            reason = str(error.explanation)
+        else:
+            if relay.has_route():
+                return relay.bypass_proxy()
+            reason = relay.remove()
+        failures.append(f"{route.host}:{route.port} in network {route.network}: {reason}")
+    raise Unreachable(
+        f"no container reaches {server}, as a replica of it must ({'; '.join(failures)}). Name an address of the source that "
+        "containers reach, such as that of this machine in its network"
+    )
+
+
+def _start(client: Any, description: ContainerDescription, login: Login, server: SourceServer, route: Route) -> Relay:
+    port, password = _free_port(), secrets.token_urlsafe(24)
+    files = {
+        SETTINGS: "".join(f"{name} {value}\n" for name, value in _settings(login, server, route, port, password).items()),
+        RELAY: json.dumps({"port": port, "password": password}),
+        CA: login.ca,
+        OWN_CERTIFICATE: _certificate(login),
+    }
+    if route.network == HOST_NETWORK:
+        container = create_container(client, replace(description, network=HOST_NETWORK))
+    else:  # the network of the source may be internal, where no port is published
+        container = create_container(client, replace(description, network=DEFAULT_NETWORK, ports=[Port(port, port)]))
+    try:
+        if route.network not in (HOST_NETWORK, DEFAULT_NETWORK):
+            client.api.connect_container_to_network(container.id, route.network)
+        container.put_archive("/", _pack(files))
+        container.start()
+    except BaseException:
+        remove_container(container)
+        raise
+    return Relay(container, port, password, int(description.labels[NUMBER]))
 
 
 def find_relays(stack: str, purpose: str) -> list[Relay]:
@@ -247,7 +305,7 @@ def find_relays(stack: str, purpose: str) -> list[Relay]:
     relays = []
     for number, container in sorted(relay_containers(stack, purpose).items()):
         if container.status == "running" and (notes := read_file(container, RELAY)):
-            relays.append(Relay(container, notes["port"], notes["password"], number))
+            relays.append(Relay(container, notes["port"], notes["password"], number).bypass_proxy())
     return relays
 
 
@@ -333,10 +391,10 @@ def prepared_file(container: Container, name: str, data: Mapping[str, Any]) -> I
         stream.close()
 
 
-def _settings(login: Login, server: SourceServer, port: int, password: str) -> Mapping[str, str]:
+def _settings(login: Login, server: SourceServer, route: Route, port: int, password: str) -> Mapping[str, str]:
     settings = {
         "port": str(port),
-        "bind": LOOPBACK,
+        "bind": LOOPBACK if route.network == HOST_NETWORK else "* -::*",
         "requirepass": password,
         "dir": f"/{FOLDER}",
         "save": '""',
@@ -349,7 +407,7 @@ def _settings(login: Login, server: SourceServer, port: int, password: str) -> M
         "proto-max-bulk-len": "4gb",
     }
     if server.port:  # a mirror follows nobody
-        settings["replicaof"] = f"{server.host} {server.port}"
+        settings["replicaof"] = f"{route.host} {route.port}"
     if login.password:
         settings["masterauth"] = _quoted(login.password)
         settings |= {"masteruser": _quoted(login.user)} if login.user else {}

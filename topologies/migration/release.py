@@ -9,7 +9,7 @@ from topologies.hosts.docker_client import is_without_engine
 from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
 from topologies.migration.source import Source, find_again
-from topologies.migration.source_flows import remove_notes
+from topologies.migration.source_flows import remove_checkpoints
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
@@ -35,7 +35,7 @@ def open_source(stack: str, record: Record, writes: SourceWrites) -> None:
     """Remove the notes of a return from the source, and let its users write again. Does no harm twice."""
     if returns := len(relay_containers(stack, FROM_STACK)):
         with writable_source(record, writes) as target:
-            remove_notes(target, returns)
+            remove_checkpoints(target, returns)
     writes.allow(record.users)
 
 

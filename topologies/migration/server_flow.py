@@ -14,21 +14,23 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from topologies.backup.restore.compatibility import reading_problem, version_of
+from topologies.backup.restore.compatibility import reading_problem
 from topologies.data.copy.snapshot_requirements import read_libraries, server_fields
 from topologies.data.copy.stream import PACK
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, Unreachable
 from topologies.migration.relay import FREEZE_MS, Position, Relay, position
-from topologies.migration.shard_writer import Note, ShardWriter, note_names, oldest
+from topologies.migration.shard_writer import Checkpoint, ShardWriter, checkpoint_names, oldest
 from topologies.migration.source import engine_in
 from topologies.migration.stream_commands import EXPIRIES, FLUSHES, Key, Router, StartAgain, is_change, key_positions
 from topologies.migration.target import Target
 from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap, packed
 from topologies.servers.replies import info_fields, keys_by_database
+from topologies.spec.engine_versions import version_key
 from topologies.stack.inventory import database_limit
+from topologies.waiting import Wait
 
 AS_COMMANDS = (Path(__file__).parent / "pack_as_commands.lua").read_bytes()
 FIRST_WITH_FUNCTIONS = (7, 0)
@@ -40,8 +42,8 @@ WHOLE = 1 << 40
 """Neither relay nor target has clients that would wait: they work in large steps, and every key is copied as a whole."""
 STALE_KEYS = 2000
 """Stale keys that are copied at the same time."""
-NOTE_SECONDS = 1.0
-"""How often each primary of the target notes how far it is, also when there is nothing for it."""
+CHECKPOINT_SECONDS = 1.0
+"""How often each primary of the target stores a checkpoint, also when there is nothing for it."""
 IDLE_SECONDS = 0.005
 """A short wait makes larger transactions, which cost both sides less."""
 SILENCE_SECONDS = 30.0
@@ -73,7 +75,7 @@ class Flow:
         """How often it was opened. What was compared before does not count any more."""
         self._target, self._is_only = target, is_only
         self._resources = ExitStack()
-        self._noted_at = 0.0
+        self._checkpoint_at = 0.0
 
     # ---- begin and end --------------------------------------------------------------------------------------------------
 
@@ -92,53 +94,53 @@ class Flow:
         engine, self._databases = inventory.engine, database_limit(inventory.topology, inventory.parameters)
         is_readable = not reading_problem(engine_in(server_fields(self._control)), (engine.name, engine.version))
         self._pack = PACK if is_readable else AS_COMMANDS
-        names = note_names(shards, self.relay.number)
+        names = checkpoint_names(shards, self.relay.number)
         self._writers = {name: ShardWriter(self._target, name, names[name]) for name in shards.primaries}
         for writer in self._writers.values():
             self._resources.callback(writer.close)
             if self._target.is_stack:
                 writer.ensure_ours()
         self._router = Router(shards, key_positions(self._control.ask("COMMAND")), self._ask_keys)
-        notes = {name: note for name, writer in self._writers.items() if (note := writer.read_note())}
-        if notes and len(notes) < len(self._writers):
+        checkpoints = {name: checkpoint for name, writer in self._writers.items() if (checkpoint := writer.read_checkpoint())}
+        if checkpoints and len(checkpoints) < len(self._writers):
             raise StartAgain("the target is incomplete")
-        self._note = oldest(notes) if notes else self._first_note()
+        self._checkpoint = oldest(checkpoints) if checkpoints else self._first_checkpoint()
         try:
             self._stream = ReplicationStream(
-                self.relay.address, self.relay.password, self._note.replication_id, self._note.offset
+                self.relay.address, self.relay.password, self._checkpoint.replication_id, self._checkpoint.offset
             )
         except StreamGap as error:
             raise StartAgain(str(error)) from None
         self._resources.callback(self._stream.close)
-        self._router.database = self._note.database
+        self._router.database = self._checkpoint.database
         for name, writer in self._writers.items():
-            writer.noted_offset = notes[name].offset if notes else 0
+            writer.checkpoint_offset = checkpoints[name].offset if checkpoints else 0
             self._router.stale |= writer.read_stale()
-        self._router.is_copied = self._note.copying is None
+        self._router.is_copied = self._checkpoint.copying is None
         self.progress.total = sum(self._keys_by_database().values())
-        if not notes:
+        if not checkpoints:
             self._commit(everywhere=True)
-        return bool(notes)
+        return bool(checkpoints)
 
     def close(self) -> None:
         self._resources.close()
 
-    def _first_note(self) -> Note:
+    def _first_checkpoint(self) -> Checkpoint:
         now = self.position()
-        return Note(now.replication_id, now.offset, now.database)
+        return Checkpoint(now.replication_id, now.offset, now.database)
 
     # ---- the copy -------------------------------------------------------------------------------------------------------
 
     def copy(self) -> None:
         """Copy all keys that were not copied yet."""
         self._synchronise_functions()
-        while self._note.copying is not None:
-            self._note = self._copy_step(self._note.copying, self._note.cursor)
+        while self._checkpoint.copying is not None:
+            self._checkpoint = self._copy_step(self._checkpoint.copying, self._checkpoint.cursor)
             self._commit(everywhere=True)
         self._router.is_copied = True
 
-    def _copy_step(self, database: int, cursor: str) -> Note:
-        """Copy what one step of SCAN finds; returns the note with the next one."""
+    def _copy_step(self, database: int, cursor: str) -> Checkpoint:
+        """Copy what one step of SCAN finds; returns the checkpoint with the next one."""
         self._control.send("SELECT", database)
         self._control.send("SCAN", cursor, "COUNT", SCAN_COUNT)
         self._control.receive()
@@ -149,7 +151,7 @@ class Flow:
         copying: int | None = database
         if following == b"0":
             copying = next((number for number in self._keys_by_database() if number > database), None)
-        return replace(self._note, step=self._note.step + 1, copying=copying, cursor=following.decode())
+        return replace(self._checkpoint, step=self._checkpoint.step + 1, copying=copying, cursor=following.decode())
 
     def _bring(self, keys: Iterable[Key], again: bool = False) -> None:
         """Copy keys as the relay has them at some offset, which the stream then has reached; those copied `again` may be gone."""
@@ -198,11 +200,11 @@ class Flow:
 
     def reach(self, offset: int, seconds: float = SILENCE_SECONDS) -> None:
         """Pass on every change up to an offset of the source, and leave no key stale."""
-        deadline = time.monotonic() + seconds
+        wait = Wait(f"the changes of the source up to {offset:,}", seconds)
         while self._stream.offset < offset or self._router.stale or not self._confirm():
             self.follow(wait=False)
-            if time.monotonic() > deadline:
-                raise Unreachable(f"the changes of the source up to {offset:,} have not arrived within {seconds:g} s")
+            if not wait.left:
+                raise Unreachable(wait.timeout_message)
 
     def _confirm(self) -> bool:
         """Wait for all answers of the target; returns False when keys are stale then."""
@@ -250,7 +252,7 @@ class Flow:
             raise StartAgain("a server of the source was emptied")
         for shard, commands in self._router.route(command, wire):
             writer = self._writers[shard]
-            if self._stream.offset > writer.noted_offset:
+            if self._stream.offset > writer.checkpoint_offset:
                 writer.add(self._router.database, commands)
 
     def _require_database(self, number: int) -> None:
@@ -269,7 +271,7 @@ class Flow:
 
     def _synchronise_functions(self) -> None:
         """Function libraries belong to every shard, and are replaced as a whole."""
-        if version_of(self._target.access.inventory.engine.version) < FIRST_WITH_FUNCTIONS:
+        if version_key(self._target.access.inventory.engine.version) < FIRST_WITH_FUNCTIONS:
             return
         commands = [
             packed("FUNCTION", "FLUSH"), *(packed("FUNCTION", "LOAD", code) for _, code, _ in read_libraries(self._control))
@@ -280,18 +282,18 @@ class Flow:
     def _commit(self, everywhere: bool = False) -> None:
         """Write what was collected; now and then, or `everywhere`, also how far shards are for which there was nothing."""
         now = time.monotonic()
-        everywhere = everywhere or now - self._noted_at > NOTE_SECONDS
-        self._noted_at = now if everywhere else self._noted_at
+        everywhere = everywhere or now - self._checkpoint_at > CHECKPOINT_SECONDS
+        self._checkpoint_at = now if everywhere else self._checkpoint_at
         reached = Position(self._stream.replication_id, self._stream.offset, self._router.database)
-        self._note = replace(self._note, **asdict(reached))
+        self._checkpoint = replace(self._checkpoint, **asdict(reached))
         stale: dict[str, list[Key]] = defaultdict(list)
         for key in self._router.newly_stale:
             stale[self._router.shard_of(key[1])].append(key)
         self._router.newly_stale = []
         for name, writer in self._writers.items():
             writer.add_stale(stale[name])
-            if (writer.size or everywhere) and self._stream.offset >= writer.noted_offset:
-                self._router.mark_stale(writer.commit(self._note))
+            if (writer.size or everywhere) and self._stream.offset >= writer.checkpoint_offset:
+                self._router.mark_stale(writer.commit(self._checkpoint))
         self._stream.acknowledge()
 
     # ---- comparing ------------------------------------------------------------------------------------------------------
@@ -335,7 +337,7 @@ class Flow:
 
     @property
     def is_copied(self) -> bool:
-        return self._note.copying is None
+        return self._checkpoint.copying is None
 
     @property
     def changed(self) -> Set[Key]:
@@ -345,6 +347,10 @@ class Flow:
     def copy_again(self, keys: Set[Key]) -> None:
         """Copy keys that have changed in the relay without a command of the source."""
         self._router.changed |= keys
+        self.overwrite(keys)
+
+    def overwrite(self, keys: Iterable[Key]) -> None:
+        """Copy keys as the relay has them now."""
         self._router.mark_stale(keys)
         self.reach(self._stream.offset)
 

@@ -1,6 +1,6 @@
-"""Writes to one primary of the target in steps, each of which also notes how far the migration is there.
+"""Writes to one primary of the target in steps, each of which also stores a checkpoint of the migration there.
 
-So the data and the note never disagree: not after a `kill -9` of this process, nor after a failover that loses the last writes.
+So data and checkpoint never disagree: not after a `kill -9` of this process, nor after a failover that loses the last writes.
 """
 
 import hashlib
@@ -20,14 +20,14 @@ from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import packed
 from topologies.stack.inventory import Access
 
-NOTE = "redis-topologies:migration"
+CHECKPOINT_PREFIX = "redis-topologies:migration"
 APPLY = (Path(__file__).parent / "apply.lua").read_text()
 APPLY_SHA = hashlib.sha1(APPLY.encode(), usedforsecurity=False).hexdigest()
 MEMBERS = 1000
 
 
 @dataclass(frozen=True)
-class Note:
+class Checkpoint:
     """How far one primary of the target is: it has every change of the source up to `offset`, and every key that was copied until
     `step`, after which the copy goes on at `cursor` of `copying` (a database; None when all keys are copied).
 
@@ -42,38 +42,38 @@ class Note:
     cursor: str = "0"
 
 
-def note_names(shards: TargetShards, source: int) -> dict[str, str]:
-    """The key, on each primary of the target, that holds the note about one server of the source."""
+def checkpoint_names(shards: TargetShards, source: int) -> dict[str, str]:
+    """The key, on each primary of the target, that holds the checkpoint about one server of the source."""
     names = {}
     for shard in shards.primaries:
         tags = (str(number) for number in range(1 << 20))
         tag = next(tag for tag in tags if shards.node_of(tag.encode()) == shard)
-        names[shard] = f"{NOTE}:{source}:{{{tag}}}"
+        names[shard] = f"{CHECKPOINT_PREFIX}:{source}:{{{tag}}}"
     return names
 
 
-def note_keys(name: str) -> tuple[str, str]:
-    """The keys of a note: how far a shard is, and the keys that have to be copied again."""
+def checkpoint_keys(name: str) -> tuple[str, str]:
+    """The keys of a checkpoint: how far a shard is, and the keys that have to be copied again."""
     return name, f"{name}:stale"
 
 
 class ShardWriter(TargetConnection):
     """A connection to a primary of the target. Changes are collected, and written by `commit`."""
 
-    def __init__(self, target: Target, name: str, note_name: str) -> None:
+    def __init__(self, target: Target, name: str, checkpoint_name: str) -> None:
         self._tls = target.tls.get(name)
         super().__init__(target.access, target.access.inventory.node(name), target.user)
-        self._note_name, self._stale_name = note_keys(note_name)
+        self._checkpoint_name, self._stale_name = checkpoint_keys(checkpoint_name)
         self._replies: Any = hiredis.Reader(replyError=Refused)
         self._expected = 0
         """Replies that have not come yet."""
         self._was_closed = False
-        """Changes may have been lost with the connection: only a new writer, which reads the note, may go on."""
+        """Changes may have been lost with the connection: only a new writer, which reads the checkpoint, may go on."""
         self._collected: list[bytes] = []
         self._selected = 0
         self.size = 0
         """Bytes that wait for `commit`."""
-        self.noted_offset = 0
+        self.checkpoint_offset = 0
         """Changes up to here are in the target already."""
 
     def _new_connections(self, access: Access, decode: bool = False) -> list[Any]:
@@ -82,11 +82,11 @@ class ShardWriter(TargetConnection):
         password, ca = access.credentials.password(self._user), access.inventory.ca
         return [new_connection(self._endpoint(), self._user, password, self._timeouts, decode, ca, self._tls)]
 
-    def read_note(self) -> Note | None:
-        """The note of an earlier process; None when there is none."""
+    def read_checkpoint(self) -> Checkpoint | None:
+        """The checkpoint of an earlier process; None when there is none."""
         self.ask("SCRIPT", "LOAD", APPLY)
-        found: Any = self.ask("GET", self._note_name)
-        return Note(**json.loads(found)) if found else None
+        found: Any = self.ask("GET", self._checkpoint_name)
+        return Checkpoint(**json.loads(found)) if found else None
 
     def read_stale(self) -> set[Key]:
         """The keys that an earlier process still had to copy."""
@@ -102,13 +102,13 @@ class ShardWriter(TargetConnection):
             raise (problem if isinstance(problem, TargetMoved) else error) from None
 
     @property
-    def note_keys(self) -> list[bytes]:
-        return [self._note_name.encode(), self._stale_name.encode()]
+    def checkpoint_keys(self) -> list[bytes]:
+        return [self._checkpoint_name.encode(), self._stale_name.encode()]
 
-    def remove_notes(self) -> None:
-        """Delete the notes, in whatever database the connection was left."""
+    def remove_checkpoints(self) -> None:
+        """Delete the checkpoints, in whatever database the connection was left."""
         self.ask("SELECT", 0)
-        self.ask("DEL", *self.note_keys)
+        self.ask("DEL", *self.checkpoint_keys)
 
     def add(self, database: int, command: bytes) -> None:
         """Collect a change that is ready for the wire."""
@@ -126,15 +126,17 @@ class ShardWriter(TargetConnection):
         """Note that they have been copied."""
         self._change_stale("SREM", keys)
 
-    def commit(self, note: Note) -> list[Key]:
-        """Write what was collected together with the note, after everything before has succeeded. Returns what `finish` does.
+    def commit(self, checkpoint: Checkpoint) -> list[Key]:
+        """Write what was collected with the checkpoint, after everything before has succeeded. Returns what `finish` does.
 
         Raises TargetMoved when the node is not the primary any more, CheckFailed when it refuses something.
         """
         stale = self.finish()
         changes, self._collected, self._selected, self.size = b"".join(self._collected), [], 0, 0
-        self._send(packed("EVALSHA", APPLY_SHA, "0", self._note_name, json.dumps(asdict(note)), self._stale_name, changes), 1)
-        self.noted_offset = note.offset
+        self._send(
+            packed("EVALSHA", APPLY_SHA, "0", self._checkpoint_name, json.dumps(asdict(checkpoint)), self._stale_name, changes), 1
+        )
+        self.checkpoint_offset = checkpoint.offset
         return stale
 
     def copy(self, database: int, commands: bytes, count: int) -> None:
@@ -196,7 +198,7 @@ def _key_of(member: bytes) -> Key:
     return int(database), name
 
 
-def oldest(notes: Mapping[str, Note]) -> Note:
+def oldest(checkpoints: Mapping[str, Checkpoint]) -> Checkpoint:
     """From where everything has to be done again that one of the primaries may not have."""
-    changes, copies = min(notes.values(), key=lambda one: one.offset), min(notes.values(), key=lambda one: one.step)
+    changes, copies = min(checkpoints.values(), key=lambda one: one.offset), min(checkpoints.values(), key=lambda one: one.step)
     return replace(changes, step=copies.step, copying=copies.copying, cursor=copies.cursor)

@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
-from topologies.backup.restore.compatibility import version_of
 from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, UsageError
 from topologies.migration.source_server import Login, LoginRefused, SourceConnection, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION
 from topologies.servers.connect import ANY_NAME
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, items, keys_by_database, pairs, sentinel_entry, text
+from topologies.spec.engine_versions import version_key
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import DEFAULT_DATABASES, Topology
 
@@ -71,7 +71,7 @@ class Source:
 
     @property
     def version_number(self) -> tuple[int, int]:
-        return version_of(self.version)
+        return version_key(self.version)
 
     @property
     def name(self) -> str:
@@ -286,7 +286,7 @@ def _identified(server: SourceServer, login: Login, node_id: str) -> SourceServe
 
 def no_return_to(engine: str, version: str) -> str:
     """Why data cannot return to a source; empty when it can."""
-    if engine == "redis" and version_of(version) < OLDEST_FOR_RETURN:
+    if engine == "redis" and version_key(version) < OLDEST_FOR_RETURN:
         return f"there is no return to Redis {version}: it cannot tell exactly when keys expire, as Redis 7.0 can"
     return ""
 

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
+from topologies.data.copy.opaque_keys import opaque_keys, require_faithful_copies
 from topologies.data.copy.snapshot_requirements import server_fields
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.digest import Comparison
@@ -17,13 +18,14 @@ from topologies.migration.comparison import Compared, compare_everything, compar
 from topologies.migration.mirror import Mirror
 from topologies.migration.relay import Relay
 from topologies.migration.server_flow import Flow
-from topologies.migration.shard_writer import ShardWriter, note_names
+from topologies.migration.shard_writer import ShardWriter, checkpoint_names
 from topologies.migration.source import Source
 from topologies.migration.source_check import SourceCheck
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
 from topologies.servers.replies import data_memory_bytes
+from topologies.waiting import Wait
 
 T = TypeVar("T")
 
@@ -137,7 +139,16 @@ class Flows:
                 check.find_suspects()
             openings = self._now_open()
             result = self._require_equal(compare_everything(self.flows, now_ms()))
+            if result.left_out_values:
+                self._overwrite_opaque_keys()
             self.compared, self._openings = Compared((result,)), openings
+
+    def _overwrite_opaque_keys(self) -> None:
+        """Their DUMPs differ, if only in order. A new copy is right without a comparison. Both sides must stand still."""
+        if self.target.is_stack:
+            require_faithful_copies(self.target.access.inventory, [flow.relay.server for flow in self.flows])
+        for flow in self.flows:
+            flow.overwrite([(database, name) for database, names in opaque_keys(flow.control) for name in names])
 
     def _compare_until(self, few: int | None) -> None:
         """Compare changed keys until there are `few`, or hardly fewer than before; without a number, once."""
@@ -167,6 +178,8 @@ class Flows:
         """Compare the keys that changed since the last comparison; returns how many. Both sides must stand still."""
         keys = [flow.changed_keys() for flow in self.flows]
         result = self._require_equal(compare_keys(self.flows, keys, now_ms()))
+        for flow, changed in zip(self.flows, keys, strict=True) if result.left_out_values else ():
+            flow.overwrite(changed)
         self.compared = Compared((*self.compared.comparisons, result))
         return result.compared
 
@@ -209,11 +222,11 @@ class Flows:
         with self.standing_still():
             return count_surplus(self.flows)
 
-    def remove_notes(self) -> None:
+    def remove_checkpoints(self) -> None:
         """Leave nothing on the target but the data. A migration cannot go on afterwards."""
         for flow in self.flows:
             for shard in flow.shards:
-                flow.writer(shard).remove_notes()
+                flow.writer(shard).remove_checkpoints()
 
     def status(self, phase: str) -> Status:
         found = [flow.progress for flow in self.flows]
@@ -261,7 +274,7 @@ class Flows:
 
     def _persistently(self, flow: Flow, do: Callable[[Flow], T], stop: threading.Event) -> T:
         """Do something with a flow; after a failure of a server, open it again and go on from where the target is then."""
-        moved, seen, said = time.monotonic(), (0, 0), ""
+        patience, seen, said = Wait("the servers of the migration", PATIENCE_SECONDS, RETRY_SECONDS), (0, 0), ""
         is_open = True
         while True:
             try:
@@ -277,25 +290,25 @@ class Flows:
             except ToolkitError as error:
                 if not isinstance(error, Unreachable | CheckFailed) or (isinstance(error, CheckFailed) and is_open):
                     raise
-                now = (flow.progress.keys, flow.progress.changes)
-                moved, seen = (time.monotonic(), now) if now != seen else (moved, seen)
-                if time.monotonic() - moved > PATIENCE_SECONDS or stop.is_set():
+                if (now := (flow.progress.keys, flow.progress.changes)) != seen:
+                    seen = now
+                    patience.restart()
+                if stop.is_set() or not patience.pause(error):
                     raise
                 if str(error) != said:
                     said = str(error)
                     self._say(f"going on when that is over: {said}")
                 is_open = False
-                time.sleep(RETRY_SECONDS)
 
 
-def remove_notes(target: Target, sources: int) -> None:
+def remove_checkpoints(target: Target, sources: int) -> None:
     """Remove what a migration from so many servers has noted on the target."""
     shards = target.find_shards()
     for number in range(1, sources + 1):
-        for shard, name in note_names(shards, number).items():
+        for shard, name in checkpoint_names(shards, number).items():
             writer = ShardWriter(target, shard, name)
             try:
-                writer.remove_notes()
+                writer.remove_checkpoints()
             finally:
                 writer.close()
 

@@ -23,6 +23,8 @@ Key = tuple[int, bytes]
 NOT_DATA = frozenset({b"PING", b"REPLCONF", b"MULTI", b"EXEC", b"PUBLISH", b"SPUBLISH", b"SCRIPT"})
 """Nothing in them has to reach the target. Each shard gets its part of a transaction at once, because nobody reads meanwhile."""
 FLUSHES = frozenset({b"FLUSHALL", b"FLUSHDB"})
+ON_SLOTS = frozenset({b"TRIMSLOTS", b"CLUSTER"})
+"""A relay is in no cluster, so it cannot run them, and keeps keys that the source has dropped."""
 PER_KEY = frozenset({b"DEL", b"UNLINK", b"MSET", b"MSETNX"})
 """Commands on several keys that are the same as one command on each."""
 COUNTED_KEYS = frozenset({b"ZUNIONSTORE", b"ZINTERSTORE", b"ZDIFFSTORE"})
@@ -151,11 +153,12 @@ class Router:
             return self._flush(name, command)
         if name == b"SWAPDB":
             return self._swap(int(command[1]), int(command[2]))
+        if name in ON_SLOTS:
+            raise StartAgain("the source has moved or emptied slots")
         positions = self._positions_in(name, command)
         if positions is None:
-            raise StartAgain(
-                f"the source sent {name.decode(errors='replace')}, which it has renamed: no other server understands that"
-            )
+            reason = "names no key" if name in self._positions else "it has renamed, or has from a module that the target lacks"
+            raise StartAgain(f"the source sent {name.decode(errors='replace')}, which {reason}: it cannot be passed on")
         if positions.is_single and name not in NOT_REPEATABLE:
             return self._route_single(name, command, wire, command[positions.first])
         return self._route_several(name, command, wire, positions)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from topologies.migration.server_flow import Flow
-from topologies.migration.shard_writer import NOTE, ShardWriter
+from topologies.migration.shard_writer import CHECKPOINT_PREFIX, ShardWriter
 from topologies.servers.replies import databases_with_keys, info_fields
 
 SCAN_COUNT = 5000
@@ -38,7 +38,7 @@ def _steps_of(writer: ShardWriter, flows: Sequence[Flow]) -> Iterator[tuple[int,
         cursor = b"0"
         while True:
             cursor, keys = writer.ask("SCAN", cursor, "COUNT", SCAN_COUNT)
-            found = [key for key in keys if not key.startswith(NOTE.encode())]
+            found = [key for key in keys if not key.startswith(CHECKPOINT_PREFIX.encode())]
             there = [flow.control.ask("EVAL_RO", EXISTING, 0, *found) for flow in flows] if found else []
             yield len(found), [key for key, *exist in zip(found, *there, strict=True) if not any(exist)]
             if cursor == b"0":

@@ -58,7 +58,7 @@ def test_every_kind_of_write_arrives_on_both_ways(image: str) -> None:
             assert writes.stop() > 5000
             there.reach([origin.offset()], 30)
             assert there.compare_changed() > 0
-            there.remove_notes()
+            there.remove_checkpoints()
 
         applications = application_client(access)
         for number in range(1000):
@@ -81,7 +81,7 @@ def test_every_kind_of_write_arrives_on_both_ways(image: str) -> None:
             back.reach(offsets(access), 30)
             back.correct_relays()
             back.compare_changed()
-            back.remove_notes()
+            back.remove_checkpoints()
         with origin.client() as client:
             assert (client.get("key:0"), client.get("key:1"), client.get("key:1000")) == (b"new", b"newer", None)
             assert client.llen("queue:0") == 143
@@ -116,7 +116,7 @@ def test_a_source_that_accepts_no_replica_is_read_key_by_key() -> None:
                 assert writes.stop() > 2000
                 there.reach([mirror.settle()], 30)
                 there.compare_changed()
-                there.remove_notes()
+                there.remove_checkpoints()
             boundaries = boundaries_from(time.time_ns() // 1_000_000)
             place = ScratchServer("source", "127.0.0.1", origin.port, 0, "")
             expected = place.ask_once(lambda connection: DigestReader(connection.ask, boundaries).read())

@@ -13,7 +13,7 @@ from tests.live.plain_source import plain_source
 from tests.live.random_writes import RandomWrites, outlast_short_expiries
 from topologies.migration.mirror import open_mirror
 from topologies.migration.relay import TO_STACK, forget_everything, start_relays
-from topologies.migration.shard_writer import NOTE
+from topologies.migration.shard_writer import CHECKPOINT_PREFIX
 from topologies.migration.source import SourceAddress, find_source
 from topologies.migration.source_flows import Flows
 from topologies.migration.source_server import Login
@@ -62,7 +62,7 @@ class Move:
         expected = read_everything([partial(self.origin.client, protocol=2)], self._databases)
         assert len(expected) > 1
         found = differences(expected, read_everything(self._primaries, self._databases))
-        return {key: values for key, values in found.items() if key[0] != 0 or not key[1].startswith(NOTE.encode())}
+        return {key: values for key, values in found.items() if key[0] != 0 or not key[1].startswith(CHECKPOINT_PREFIX.encode())}
 
 
 @contextmanager

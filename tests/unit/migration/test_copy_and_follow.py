@@ -31,7 +31,7 @@ def test_what_applications_write_while_the_source_is_read_is_not_deleted(monkeyp
             raise problem
 
     names = (
-        "_present_targets", "_is_closed_for", "require_room", "empty", "stack_as_target",
+        "_present_targets", "_is_closed_for", "require_room", "require_faithful_copies", "empty", "stack_as_target",
         "Containers", "Flows", "forget_everything",
     )  # fmt: skip
     mocks = {name: MagicMock() for name in names}

@@ -155,7 +155,7 @@ def returning(monkeypatch: pytest.MonkeyPatch) -> Return:
     monkeypatch.setattr(cut_over, "stack_as_target", lambda _: "stack")
     for module in (cut_over, release):
         monkeypatch.setattr(module, "writable_source", lambda *_: nullcontext("source"))
-        monkeypatch.setattr(module, "remove_notes", lambda target, _: made.done.append(f"no notes at the {target}"))
+        monkeypatch.setattr(module, "remove_checkpoints", lambda target, _: made.done.append(f"no notes at the {target}"))
     monkeypatch.setattr(release, "relay_containers", lambda *_: {1: "relay"})
     monkeypatch.setattr(cut_over, "forget_everything", note("forgotten"))
     monkeypatch.setattr(cut_over, "Flows", MagicMock())
@@ -325,5 +325,5 @@ def test_everything_but_an_expiry_comes_from_applications(commands: list[bytes],
     flow._stream = Stream([command.split() for command in commands])
     positions = dict.fromkeys((b"LPUSH", b"LPOP", b"DEL", b"UNLINK", b"HDEL"), ONE_KEY)
     flow._router = Router(flow._shards, positions, lambda _: [])
-    flow._writers = {"node-1": SimpleNamespace(ask=ask, add=lambda *_: None, noted_offset=0, size=0)}
+    flow._writers = {"node-1": SimpleNamespace(ask=ask, add=lambda *_: None, checkpoint_offset=0, size=0)}
     assert flow.is_written(len(commands)) is written

@@ -25,9 +25,16 @@ def data(facts: SourceFacts, topology: str | None = None) -> dict[str, Any]:
 def test_a_source_without_a_limit_gets_room_for_twice_its_data() -> None:
     assert data(PLAIN) == {
         "topology": "standalone",
-        "engine": {"name": "redis", "version": "8.0"},
+        "engine": {"name": "redis"},
         "memory": {"maxmemory": "600mb", "eviction": "noeviction"},
     }
+
+
+@pytest.mark.parametrize(("source", "proposed"), [("8.2.1", "8.8"), ("8.8.0", "8.8"), ("8.10.1", "8.10")])
+def test_no_older_version_is_proposed(source, proposed):
+    made = fitting_spec(replace(PLAIN, version=source))
+    assert made.data["engine"] == {"name": "redis", "version": proposed}
+    assert any("untested" in note for note in made.notes) == (proposed == "8.10")
 
 
 def test_shards_of_a_cluster_share_the_memory_of_the_source() -> None:
@@ -62,6 +69,7 @@ def test_users_come_along_unless_the_toolkit_has_them() -> None:
     ("facts", "spec", "said"),
     [
         ({"modules": frozenset({"ReJSON"})}, {"topology": "standalone"}, "module ReJSON"),
+        ({"version": "8.8.0"}, {"topology": "standalone", "engine": {"version": "8.0"}}, 'set engine.version to "8.8"'),
         ({"scripts": 2}, {"topology": "standalone"}, "2 cached Lua scripts do not move"),
         ({"calls": {"sunionstore": 12, "get": 5}}, {"topology": "cluster"}, "SUNIONSTORE (12)"),
         ({"hidden": ("its users",)}, {"topology": "standalone"}, "may not read its users"),

@@ -8,36 +8,24 @@ from topologies.errors import CheckFailed, HoldsData
 from topologies.health.observation import Observation
 from topologies.servers.capacity import Capacity
 from topologies.servers.replies import Slots, format_slots
+from topologies.spec.engine_versions import reads_data_of, release
 from topologies.stack.inventory import Inventory, NodeEntry, database_limit
-
-READS_RDB_OF: Mapping[str, Mapping[str, tuple[int, int] | None]] = {
-    "redis": {"redis": None},
-    "valkey": {"valkey": None, "redis": (7, 2)},
-}
-"""Engine of the target -> engines whose RDB files it reads, up to that version (None: its own)."""
 
 
 class FilesDoNotFit(CheckFailed):
     """The stack cannot load the files of the backup as they are. Its keys can be copied one by one (restore_by_copy.py)."""
 
 
-def version_of(text: str) -> tuple[int, int]:
-    """Major and minor of a version."""
-    major, minor, *_ = (*text.split("."), "0", "0")
-    return int(major), int(minor)
-
-
 def reading_problem(source: tuple[str, str], target: tuple[str, str]) -> str | None:
     """Why an engine of some version cannot read the data of another one, and what could; None when it can."""
-    (engine, version), (name, own) = source, target
-    if engine not in READS_RDB_OF[name]:
-        return f"{engine} {version}, which {name} {own} cannot read; use a stack of {engine}"
-    newest = READS_RDB_OF[name][engine] or version_of(own)
-    if version_of(version) > newest:
-        needed = ".".join(map(str, version_of(version)))
-        wanted = f"engine.version {needed} or later" if engine == name else f"{engine} {needed} or later"
-        return f"{engine} {version}, which is newer than what {name} {own} reads; give the target {wanted}"
-    return None
+    writer, reader = release(*source), release(*target)
+    if reads_data_of(reader, writer):
+        return None
+    written, own = " ".join(source), " ".join(target)
+    if (writer.name, reader.name) == ("valkey", "redis"):
+        return f"{written}, which {own} cannot read; use a stack of valkey"
+    wanted = f"engine.version {writer.version}" if writer.name == reader.name else str(writer)
+    return f"{written}, which is newer than what {own} reads; give the target {wanted} or later"
 
 
 def engine_problem(manifest: Manifest, inventory: Inventory) -> str | None:
