@@ -1,12 +1,14 @@
-"""Looks at a running stack for some time and returns one frozen value. Nothing is changed."""
+"""Looks at a running stack for some time and returns one frozen value. No data is changed."""
 
 import threading
 import time
 from collections import Counter
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 from dataclasses import replace
 
+from topologies.advice.key_load import finish_tracking, start_tracking
 from topologies.advice.key_sampler import KeySampler
 from topologies.advice.node_counters import Reading, read, use_between
 from topologies.advice.samples import NodeUse, ShardKeys, StackSample
@@ -30,10 +32,13 @@ def collect(access: Access, seconds: float) -> StackSample:
     if not answering:
         raise Unreachable(f"no node of stack {inventory.stack} answers; run `redis-topologies up --stack {inventory.stack}`")
     clustered = answering if inventory.topology == "cluster" else []
-    with Fleet(access, answering, user="monitor") as fleet, Fleet(access, clustered) as admins:
+    with Fleet(access, answering, user="monitor") as fleet, Fleet(access, clustered) as admins, ExitStack() as links:
+        key_links = (links.enter_context(closing(KeyLink(access, node))) for node in answering)
+        tracking = [link for link in key_links if start_tracking(link, seconds)]
         since, before, slots_before = time.time(), fleet.each(read), admins.each(read_slots)
         sampled, asked = _sample_shards(access, observation, shards, seconds)
         after, slots_after = fleet.each(read), admins.each(read_slots)
+        busiest = {link.node.name: finish_tracking(link) for link in tracking}
         hot = {name: hottest(slots_before[name], slots_after[name]) for name in slots_after}
         named = admins.each(lambda link: tuple(replace(one, keys=keys_in(link, one.slot)) for one in hot[link.node.name]))
     uses: list[NodeUse] = []
@@ -42,6 +47,7 @@ def collect(access: Access, seconds: float) -> StackSample:
         try:
             if isinstance(first, Reading) and isinstance(last, Reading):
                 use = use_between(first, last, node.name, shard_of[node.name], asked.get(node.name, Counter()), since)
+                use = replace(use, busiest_keys=busiest.get(node.name))
                 slots = named.get(node.name, ())
                 uses.append(use if isinstance(slots, ToolkitError) else replace(use, hot_slots=slots))
             else:

@@ -54,11 +54,13 @@ def diagnose(sample: StackSample, declared: Mapping[str, Any]) -> Diagnosis:
         *key_rules.large_keys(sample),
         *load_rules.slow_commands(sample),
         *key_rules.hot_keys(sample, settings),
+        *key_rules.tracked_hot_keys(sample),
         *load_rules.hot_slots(sample),
         *load_rules.uneven_load(sample),
         *load_rules.full_memory(sample),
         *key_rules.missing_expiry(groups, spec.memory.eviction),
         *key_rules.wasteful_encodings(sample, settings, keeps_data),
+        *load_rules.fields_lost_at_restart(sample),
         *load_rules.disconnected_clients(sample, client_buffers(spec)),
         *_not_measurable(sample, spec, settings),
     ]
@@ -79,7 +81,8 @@ def _is_possible(changes: Mapping[str, str], declared: Mapping[str, Any], settin
 
 
 def _not_measurable(sample: StackSample, spec: Spec, settings: Mapping[str, str]) -> Iterator[NotMeasurable]:
-    if not spec.memory.eviction.endswith("lfu"):
+    is_tracked = bool(sample.nodes) and all(node.busiest_keys is not None for node in sample.nodes)
+    if not is_tracked and not spec.memory.eviction.endswith("lfu"):
         policy = {"noeviction": "volatile-lfu"}.get(spec.memory.eviction, spec.memory.eviction.partition("-")[0] + "-lfu")
         effect = (
             "volatile-lfu evicts nothing but keys with an expiry, and only when memory is full."
@@ -91,7 +94,7 @@ def _not_measurable(sample: StackSample, spec: Spec, settings: Mapping[str, str]
         yield NotMeasurable("hot slots", "the server does not count the work for each slot", {f"parameters.{SLOT_STATS}": "yes"})
     for shard in sample.shards:
         known = _possibly_large(shard)
-        missed = [*(["large"] if known != () else []), *(["hot"] if shard.frequencies else [])]
+        missed = [*(["large"] if known != () else []), *(["hot"] if shard.frequencies and not is_tracked else [])]
         if shard.searched_share < 1 and missed:
             wanted = sample.seconds / max(shard.searched_share, 1e-6)
             there_is = f" There is {' and '.join(known)}." if known else ""

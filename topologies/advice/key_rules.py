@@ -22,6 +22,10 @@ MOST_ENTRIES, LONGEST_VALUE = 1024, 512
 COMPACT = {"hash": "hash-max-listpack", "zset": "zset-max-listpack", "set": "set-max-listpack"}
 HOT_SHARE, HOTTER, BUSY_CALLS_PER_SECOND = 0.15, 10, 100
 """A hot key has this share of all accesses, and this many times those of an average key; on an idle node nothing is hot."""
+SPREAD_HOT_KEY = (
+    "No spec change divides a single key. Keep a copy in the memory of the application (client-side caching, see "
+    "docs/guide/caching.md), or spread it over several keys."
+)
 
 
 def large_keys(sample: StackSample) -> Iterator[Advice]:
@@ -157,7 +161,12 @@ def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advic
     factor = int(settings.get("lfu-log-factor", DEFAULT_LOG_FACTOR))
     for shard in sample.shards:
         node = next((one for one in sample.nodes if one.node == shard.node), None)
-        if node is None or node.calls / node.seconds < BUSY_CALLS_PER_SECOND or not shard.searched_share:
+        if (
+            node is None
+            or node.busiest_keys is not None
+            or node.calls / node.seconds < BUSY_CALLS_PER_SECOND
+            or not shard.searched_share
+        ):
             continue
         found = sum(count * accesses(frequency, factor) for frequency, count in shard.frequencies.items())
         known = [(key, accesses(key.frequency or 0, factor)) for key in shard.frequent]
@@ -173,9 +182,22 @@ def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advic
                         "accesses in the last minutes",
                         f"the average key had {total / shard.keys:,.1f}; the node has {node.calls / node.seconds:,.0f} calls/s",
                     ),
-                    "No spec change divides a single key. Keep a copy in the memory of the application (client-side caching, see "
-                    "docs/guide/caching.md), or spread it over several keys.",
+                    SPREAD_HOT_KEY,
                 )
+
+
+def tracked_hot_keys(sample: StackSample) -> Iterator[Advice]:
+    """Keys that take a large part of their node's work, where the server has tracked that."""
+    keys_of = {shard.shard: shard.keys for shard in sample.shards}
+    for node in sample.nodes:
+        work, keys = node.load * node.seconds, keys_of.get(node.shard)
+        if not work or not keys or node.calls / node.seconds < BUSY_CALLS_PER_SECOND:
+            continue
+        for key in node.busiest_keys or ():
+            if key.seconds >= work * max(HOT_SHARE, HOTTER / keys):
+                share, rate = min(1.0, key.seconds / work), node.calls / node.seconds
+                evidence = f"it took {share:.0%} of the node's time for commands, by HOTKEYS; the node has {rate:,.0f} calls/s"
+                yield Advice("hot-key", f"{readable(key.name)} is a hot key of {node.node}", (evidence,), SPREAD_HOT_KEY)
 
 
 def _place(shard: ShardKeys, key: KeySample) -> str:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from topologies.advice.advice import Advice
 from topologies.advice.estimates import percentile
+from topologies.advice.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
 from topologies.advice.samples import CommandUse, NodeUse, SlowCall, StackSample
 from topologies.byte_sizes import MIB, format_bytes, write_bytes
 
@@ -157,4 +158,16 @@ def disconnected_clients(sample: StackSample, buffers: int) -> Iterator[Advice]:
             tuple(f"{name}: {count} clients in {sample.seconds:.0f} s" for name, count in lost.items()),
             "Read smaller replies, or read them faster. If such replies are normal, allow larger buffers.",
             {"memory.client_buffers": write_bytes(buffers * 2)},
+        )
+
+
+def fields_lost_at_restart(sample: StackSample) -> Iterator[Advice]:
+    """Primaries that would load hash fields wrongly from their append-only files."""
+    used = {node.node: commands for node in sample.primaries if (commands := commands_that_a_restart_undoes(node.info))}
+    if used:
+        yield Advice(
+            "field-expiry",
+            "a restart after a crash can lose or change hash fields that had an expiry",
+            tuple(f"{name} has fields that expire, and ran {', '.join(commands)}" for name, commands in used.items()),
+            RESTART_REMEDY,
         )

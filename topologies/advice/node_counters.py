@@ -14,12 +14,12 @@ from topologies.errors import Undetermined
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import DataRole, Reply, info_fields, items, pairs, text
 
-INFO_SECTIONS = ("server", "clients", "memory", "stats", "replication", "commandstats")
+INFO_SECTIONS = ("server", "clients", "memory", "stats", "replication", "persistence", "commandstats")
 SLOW_CALLS = 64
 NOT_LOAD = (
     "info", "latency", "slowlog", "ping", "role", "auth", "hello", "acl", "config", "client", "select", "readonly", "psync",
     "replconf", "cluster", "command", "bgsave", "bgrewriteaof", "save", "shutdown", "replicaof", "slaveof", "failover", "debug",
-    "wait", "waitaof", "quit", "lastsave", "monitor", "memory",
+    "wait", "waitaof", "quit", "lastsave", "monitor", "memory", "hotkeys",
 )  # fmt: skip
 """Commands that administer a server or watch it; they are no load that applications make."""
 KEY_IN_FIRST_ARGUMENT = frozenset({"eval", "evalsha", "eval_ro", "evalsha_ro", "fcall", "fcall_ro", "xread", "xreadgroup"})

@@ -92,6 +92,14 @@ class HotSlot:
 
 
 @dataclass(frozen=True)
+class KeyWork:
+    """A key, and for how long its node ran commands on it."""
+
+    name: bytes
+    seconds: float
+
+
+@dataclass(frozen=True)
 class NodeUse:
     """What a data node did within `seconds`. `info` are the fields of INFO at the end, `growth` by how much counters grew."""
 
@@ -104,6 +112,8 @@ class NodeUse:
     growth: Mapping[str, int]
     slow_calls: tuple[SlowCall, ...] = ()
     hot_slots: tuple[HotSlot, ...] = ()
+    busiest_keys: tuple[KeyWork, ...] | None = None
+    """None when the server has not tracked keys."""
 
     def number(self, name: str) -> float:
         """A numeric field of INFO; 0 when the server does not have it."""

@@ -9,6 +9,7 @@ import pytest
 from tests.unit.observations import inventory_of
 from topologies.advice.advice import Advice, NotMeasurable
 from topologies.advice.diagnosis import Diagnosis, diagnose
+from topologies.advice.key_load import busiest_keys
 from topologies.advice.report import render
 from topologies.advice.samples import CommandUse, Elements, HotSlot, KeySample, NodeUse, ShardKeys, SlowCall, StackSample
 from topologies.advice.slot_load import MOST_SLOTS, hottest
@@ -180,3 +181,18 @@ def test_names_of_keys_cannot_break_the_report() -> None:
     page = render(judged(shard(key("<script>alert(1)</script>\x1b[2J", size=60 * MIB), *USERS)))
     assert "<script>" not in page
     assert "\x1b" not in page
+
+
+def test_a_server_that_tracks_keys_needs_no_lfu_policy():
+    tracked = busiest_keys([b"tracking-active", 0, b"by-cpu-time-us", [b"config:flags", 60_000, b"user:7", 900]])
+    found = judged(shard(*USERS), replace(node(), busiest_keys=tracked))
+    assert [each.headline for each in found.advice] == ["config:flags is a hot key of node-1"]
+    assert not found.not_measurable
+
+
+@pytest.mark.parametrize(
+    ("other", "kinds"), [({}, ["field-expiry"]), ({"valkey_version": "9.1.2"}, []), ({"aof_enabled": "0"}, [])]
+)
+def test_fields_that_redis_would_lose_at_a_restart_are_named(other, kinds):
+    info = {**INFO, "aof_enabled": "1", "cmdstat_hexpire": "calls=1", "cmdstat_hpersist": "calls=1", **other}
+    assert [each.kind for each in judged(shard(*USERS), node(info=info)).advice] == kinds
