@@ -29,6 +29,7 @@ cluster-node-timeout 5000
 save ""
 protected-mode no
 dbfilename dump-{port}.rdb
+appenddirname appendonly-{port}
 dir /tmp
 proc-title-template "{{title}} {identity(stack, name)}"
 masteruser replication
@@ -40,7 +41,7 @@ user default off
 
 
 @contextmanager
-def bare_cluster(parameters: str, version: str = "9.1", engine: str = "valkey") -> Iterator[Access]:
+def bare_cluster(parameters: str, version: str = "9.1", engine: str = "valkey", image: str = "") -> Iterator[Access]:
     """Three primaries without replicas, formed; `parameters` are lines of their configuration."""
     build_image(f"{engine}-{version}")
     inventory = inventory_of("cluster", shards=3, replicas=0, engine={"name": engine, "version": version})
@@ -51,7 +52,7 @@ def bare_cluster(parameters: str, version: str = "9.1", engine: str = "valkey") 
         lines.append(f"cat > /tmp/{port}.conf <<'END'\n{text}END\n{engine}-server /tmp/{port}.conf &")
     client = docker_client(LOCAL_HOST)
     container = client.containers.run(
-        f"redis-topologies/node:{engine}-{version}",
+        image or f"redis-topologies/node:{engine}-{version}",
         ["sh", "-c", "\n".join((*lines, "wait"))],
         detach=True,
         labels=owned_objects.labels(PURPOSE, inventory.stack),

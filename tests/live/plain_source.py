@@ -82,15 +82,15 @@ def _has(words: list[str], wanted: list[str]) -> bool:
 
 
 @contextmanager
-def plain_source(*options: str, image: str = "redis-8.0", password: str = "") -> Iterator[PlainSource]:
-    """A server with its defaults and these options, which is removed at the end."""
+def plain_source(*options: str, image: str = "redis-8.0", password: str = "", derived: str = "") -> Iterator[PlainSource]:
+    """A server with its defaults and these options, which is removed at the end. `derived` is an image made from `image`."""
     build_image(image)
     engine = docker_client(LOCAL_HOST)
     name = image.partition("-")[0]
     login = ["--requirepass", password] if password else []
     container = engine.containers.run(
-        f"redis-topologies/node:{image}",
-        [f"/usr/bin/{name}-server", "--protected-mode", "no", *login, *options],
+        derived or f"redis-topologies/node:{image}",
+        [f"{name}-server", "--protected-mode", "no", *login, *options],
         detach=True,
         ports={f"{PORT}/tcp": ("127.0.0.1", 0)},
         labels=owned_objects.labels(PURPOSE, "none"),
