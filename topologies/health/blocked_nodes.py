@@ -1,7 +1,6 @@
 """Names the cause when a server runs but serves nobody. From outside it looks dead, and neither `up` nor a takeover helps."""
 
 import logging
-import re
 import socket
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -20,7 +19,6 @@ ESTABLISHED, LISTEN = "01", "0A"
 """States of sockets in /proc/net/tcp."""
 SYMPTOMS = ("silent", "no_answer", "foreign")
 """Kinds of problems that say only that a node could not be asked."""
-_DROPPED = re.compile("closed|reset|EOF|Broken pipe")
 
 log = logging.getLogger(__name__)
 
@@ -51,7 +49,7 @@ def _cause(state: NodeState, inventory: Inventory) -> PlainProblem | None:
     obstacle = obstacle_in(error)
     if obstacle is Obstacle.SCRIPT:
         return script_problem(node, inventory, "FUNCTION" if "FUNCTION KILL" in error else "SCRIPT")
-    if obstacle is Obstacle.MAXCLIENTS or (_DROPPED.search(error) and drops_connections(endpoint(node))):
+    if obstacle is Obstacle.MAXCLIENTS or drops_connections(endpoint(node), error):
         clients = _clients(node, inventory)
         if clients or obstacle:
             return maxclients_problem(node, inventory, clients)

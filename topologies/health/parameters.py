@@ -24,7 +24,7 @@ ALL_EVENTS = "g$lshzxetd"
 
 def expected_parameters(inventory: Inventory) -> dict[str, str]:
     """Every parameter of data nodes whose value is known beforehand: those declared, and the engine's defaults for the rest."""
-    defaults = undeclared(inventory.engine.name, str(inventory.spec["engine"]["version"]))
+    defaults = undeclared(inventory.engine.name, inventory.declared.engine.version)
     return {**defaults, **inventory.parameters.get("data", {})}
 
 

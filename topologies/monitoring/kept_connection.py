@@ -110,7 +110,7 @@ class KeptConnection:
         try:
             connection.connect()
         except (RedisError, OSError) as error:
-            self._refusal = obstacle_in(str(error)) or (Obstacle.MAXCLIENTS if drops_connections(address) else None)
+            self._refusal = obstacle_in(str(error)) or (Obstacle.MAXCLIENTS if drops_connections(address, str(error)) else None)
             return None
         self._refusal = None
         return connection

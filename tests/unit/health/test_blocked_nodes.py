@@ -49,7 +49,7 @@ def test_a_blocked_primary_is_not_to_be_taken_over(kind):
 
 @pytest.mark.parametrize(("clients", "kind"), [(Counter({"10.213.7.200": 28}), "maxclients"), (Counter(), "no_answer")])
 def test_a_dropped_connection_means_maxclients_only_where_a_server_listens(monkeypatch, clients, kind):
-    monkeypatch.setattr(blocked_nodes, "drops_connections", lambda _: True)
+    monkeypatch.setattr(blocked_nodes, "drops_connections", lambda *_: True)
     monkeypatch.setattr(blocked_nodes, "_clients", lambda *_: clients)
     found = judged(inventory_of("standalone"), DROPPED)
     assert (found.state, found.problems[0].kind) == (StackState.UNKNOWN, kind)
