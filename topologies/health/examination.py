@@ -6,6 +6,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from topologies.endpoint.probe import endpoint_problems
 from topologies.health.blocked_nodes import with_causes
 from topologies.health.container_comparison import SET_BACK
 from topologies.health.container_drift import container_drift
@@ -33,6 +34,7 @@ def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerd
         *(_as_problem(SERVER_DRIFT, drift) for drift in settings_drift(fleet, access, observation)),
         *(_as_problem(CONTAINER_DRIFT, drift) for drift in of_containers if drift.is_known),
         *url_problems(observation, inventory),
+        *endpoint_problems(access, observation),
     )
     unknown = dict.fromkeys(f"the state of containers is {drift.live}" for drift in of_containers if not drift.is_known)
     return replace(judged, problems=problems, warnings=(*judged.warnings, *unknown))
@@ -53,6 +55,8 @@ def needs_convergence(access: Access) -> bool:
         observation = look(fleet, access.inventory)
         if find_problems(observation, access.inventory) or settings_drift(fleet, access, observation):
             return True
+    if any(endpoint_problems(access, observation)):
+        return True
     return any(drift.what in SET_BACK for drift in container_drift(access.inventory))
 
 

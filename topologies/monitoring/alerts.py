@@ -35,7 +35,7 @@ STATUS = "redis-topologies status --stack $stack"
 UP = "redis-topologies up --stack $stack"
 LABELS = ("node", "shard", "docker_host", "err", "slave_ip", "cause", "job", "receiver")
 """What texts may take from the series that raised the alert."""
-AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_")
+AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_", "redis_endpoint_")
 """Beginnings of metrics that only the monitoring container has."""
 
 
@@ -119,6 +119,12 @@ unless on (stack, shard) redis_node_role{$own, role="primary"}""",
         "$outage", "critical",
         "shard $shard of stack $stack has had no primary for $outage s, so it refuses writes for longer than declared",
         during="restore",
+    ),
+    Alert(
+        "RedisEndpointDown",
+        'max_over_time(redis_endpoint_up{$own}[5s]) == 0 and on (stack) redis_node_role{$own, role="primary"}', "15", "critical",
+        "$node of stack $stack does not lead to the primary, so applications that use it cannot write",
+        applies=lambda spec: spec.endpoint is not None, during="restore",
     ),
     # A planned switchover leaves a gap, too, but a shorter one.
     Alert(

@@ -68,7 +68,7 @@ def servers(stacks: Stacks) -> list[Server]:
     return [
         Server(target, stack["password"], stack["ca"], entry["labels"])
         for stack in stacks.values()
-        for entry in stack["targets"]
+        for entry in (*stack["targets"], *stack.get("endpoints", ()))
         for target in entry["targets"]
     ]
 

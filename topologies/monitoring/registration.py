@@ -7,7 +7,7 @@ from typing import Any
 from topologies.monitoring.alerts import rules
 from topologies.monitoring.image import ELSEWHERE
 from topologies.monitoring.receivers import receiver_block
-from topologies.monitoring.targets import USER, backup_targets, disk_targets, scrape_targets
+from topologies.monitoring.targets import USER, backup_targets, disk_targets, endpoint_targets, scrape_targets
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.inventory import Inventory
 
@@ -17,6 +17,7 @@ def registration(outputs: Mapping[str, Any], passwords: Mapping[str, str], setti
     inventory = Inventory.model_validate(outputs)
     content = {
         "targets": scrape_targets(inventory),
+        "endpoints": endpoint_targets(inventory),
         "backups": backup_targets(inventory),
         "disks": disk_targets(inventory),
         "info": {"topology": inventory.topology, "engine": f"{inventory.engine.name} {inventory.engine.version}"},

@@ -72,6 +72,9 @@ def metrics(
 ) -> Iterator[str]:
     """What a server's reply to ROLE says, one line per series; `reply` is None for a server that does not answer."""
     own = label_text(labels)
+    if labels["kind"] == "endpoint":
+        yield f"redis_endpoint_up{{{own}}} {int(reply is not None and reply[0] == 'master')}\n"
+        return
     yield f"redis_node_up{{{own}}} {int(reply is not None)}\n"
     if obstacle:
         yield f'redis_node_obstacle{{{own},cause="{obstacle}"}} 1\n'

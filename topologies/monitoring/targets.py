@@ -36,6 +36,17 @@ def scrape_targets(inventory: Inventory) -> list[dict[str, Any]]:
     return [{"targets": [exporter_address(inventory, node)], "labels": labels_of(inventory, node)} for node in inventory.nodes]
 
 
+def endpoint_targets(inventory: Inventory) -> list[dict[str, Any]]:
+    """The write address of each endpoint in the same format. Only the agent asks there, for the role of the node behind it."""
+    scheme = "rediss" if inventory.tls else "redis"
+    targets = []
+    for entry in inventory.endpoints:
+        host, port = entry.reach("write", in_network=not inventory.is_on_hosts)
+        labels = {"stack": inventory.stack, "node": entry.name, "kind": "endpoint"}
+        targets.append({"targets": [f"{scheme}://{USER}@{entry.address or host}:{port}"], "labels": labels})
+    return targets
+
+
 def backup_targets(inventory: Inventory) -> list[dict[str, Any]]:
     """The backup agent in the same format; nothing for a stack without one."""
     if not inventory.declared.backup.needs_agent:

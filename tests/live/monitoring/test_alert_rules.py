@@ -156,6 +156,7 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", {f'up{{{PRIMARY}, job="redis"}}': always(0)}, 100, {"RedisMetricsMissing"}),
     ("cluster", {f"redis_node_up{{{node}}}": "1x9 stale" for node in (PRIMARY, REPLICA)}, 100, {"RedisMetricsMissing"}),
     ("cluster", {'redis_alert_delivery_failed{stack="shop", receiver="slack"}': always(1)}, 60, {"RedisAlertsUndelivered"}),
+    ("sentinel", {'redis_endpoint_up{stack="shop", node="endpoint", kind="endpoint"}': always(0)}, 60, {"RedisEndpointDown"}),
     ("cluster", RESTORED, 300, set()),
     ("cluster", RESTORED, 590, {"RedisNodeDown", "RedisShardWithoutPrimary"}),
     ("sentinel", {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(0)}, 100, {"RedisNodeDown", "RedisHostDown"}),
@@ -210,7 +211,8 @@ def test_each_alert_fires_in_its_case_only(topology: str) -> None:
     tests = [case(changes, at, expected) for kind, changes, at, expected in CASES if kind == topology]
     plan = {"rule_files": ["rules.yml"], "evaluation_interval": "1s", "tests": tests}
     hosts = HOSTS if topology == "sentinel" else {}
-    inventory = inventory_of(topology, backup={"schedule": "0 3 * * *"}, tls="required", hosts=hosts)
+    endpoint = {} if topology == "sentinel" else None
+    inventory = inventory_of(topology, backup={"schedule": "0 3 * * *"}, tls="required", hosts=hosts, endpoint=endpoint)
     files = {"rules.yml": yaml.safe_dump(rules(inventory)), "tests.yml": yaml.safe_dump(plan)}
     promtool(files, "promtool test rules tests.yml")
 
