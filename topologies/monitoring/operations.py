@@ -63,6 +63,3 @@ def noted(inventory: Inventory, operation: str) -> Iterator[Callable[[str], None
         yield marker.phase
     finally:
         marker.end()
-
-
-Note = OperationMarker
