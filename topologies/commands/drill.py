@@ -25,10 +25,14 @@ from topologies.drills.report import journal as journals
 from topologies.drills.report.journal import Journal, worst_workload_results
 from topologies.drills.run_drills import DrillResult
 from topologies.drills.runner import DrillRequest
+from topologies.drills.user_command import LOG, UserCommand
 from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
+from topologies.plan.outputs import with_primary
 from topologies.plural import plural
+from topologies.servers.application_client import primary_name
+from topologies.stack.inventory import Access
 
 app = new_app(help=__doc__)
 
@@ -69,6 +73,14 @@ PowerOffOption = Annotated[
     ),
 ]
 PowerOnOption = Annotated[str | None, typer.Option(metavar="COMMAND", help="Gives it back.")]
+WithOption = Annotated[
+    str | None,
+    typer.Option("--with", metavar="COMMAND", help="Your own load: a shell line that gets REDIS_URL, and must exit with 0."),
+]
+WarmUpOption = Annotated[float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Its time before the fault.")]
+WithTimeoutOption = Annotated[
+    float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="Its time to end after the heal; then it gets SIGTERM.")
+]
 UpOption = Annotated[
     bool, typer.Option("--up/--no-up", help="Whether another `pulumi up` after the last repetition must keep all roles.")
 ]
@@ -115,6 +127,9 @@ def run_drill(
     origin: OriginOption = None,
     power_off: PowerOffOption = None,
     power_on: PowerOnOption = None,
+    command: WithOption = None,
+    warm_up: WarmUpOption = UserCommand.warm_up_seconds,
+    timeout: WithTimeoutOption = UserCommand.timeout_seconds,
     apply: UpOption = True,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -122,6 +137,8 @@ def run_drill(
     drill = find(name)
     if bool(power_off) != bool(power_on) or (power_off and drill.fault.do != "lose-host"):
         raise UsageError("--power-off and --power-on belong together, and to the drills lose-host and lose-zone")
+    if command is not None and not command.strip():
+        raise UsageError("--with is empty; write for example --with 'npm test'")
     origin_url = read_origin(origin) if origin else ""
     access = stack.access()
     workloads, notes = choose_workloads(workload, access.inventory) if workload is not None else ((), ())
@@ -137,6 +154,7 @@ def run_drill(
         notes=notes,
         origin_url=origin_url,
         power=PowerSwitch(power_off, power_on) if power_off and power_on else None,
+        command=UserCommand(command, connection_now(stack.connection(), access), warm_up, timeout) if command else None,
     )
     journal = drills.run_drill(access, request, progress_on(make_console(stderr=True)))
     if as_json:
@@ -144,6 +162,12 @@ def run_drill(
     else:
         show_journal(journal, request.directory)
     return journal.exit_code
+
+
+def connection_now(connection: Mapping[str, Any], access: Access) -> Mapping[str, Any]:
+    """The URL of a plain replication may lead to a node that is no longer the primary."""
+    is_direct = access.inventory.topology == "replication" and not access.inventory.declared.endpoint
+    return with_primary(connection, access.inventory, primary_name(access)) if is_direct else connection
 
 
 def new_seed() -> int:
@@ -241,6 +265,7 @@ def summary_of(journal: Journal, directory: Path) -> dict[str, Any]:
         "summary": journal.summary,
         "figures": {figure.name: figure.model_dump(mode="json") for figure in journal.figures},
         "workloads": [{name: value for name, value in use.items() if name != "drawing"} for use in workloads],
+        "commands": [command.model_dump(mode="json") for command in journal.commands],
         "problems": journal.problems,
         "report": str(directory / "report.html"),
     }
@@ -256,6 +281,7 @@ def summary_without_journal(result: DrillResult, stack: str) -> dict[str, Any]:
         "summary": reason,
         "figures": {},
         "workloads": [],
+        "commands": [],
         "problems": [reason],
         "report": None,
     }
@@ -282,6 +308,8 @@ def show_journal(journal: Journal, directory: Path) -> None:
         table.add_row(figure.name, *numbers, figure.unit, limit)
     console.print(table)
     show_workloads(journal)
+    for command in journal.commands:
+        console.print(f"run {command.repetition}: {command.sentence}; its output is in {directory / LOG}")
     for problem in journal.problems:
         console.print(f"problem: {problem}")
     console.print(f"{journal.result}: {journal.summary}")

@@ -127,7 +127,9 @@ def _stack_for(access: Access, request: DrillRequest, report_progress: Progress)
     megabytes = request.drill.fault.megabytes
     note = f"This drill ran on a temporary twin of {access.inventory.stack}, with test disks of {megabytes} MiB."
     with twin_of(access.inventory, megabytes, report_progress) as twin:
-        yield twin.access, replace(request, check_roles=False, patience_seconds=STEADY_SECONDS, notes=(note, *request.notes))
+        command = request.command and replace(request.command, connection=twin.connection)
+        notes = (note, *request.notes)
+        yield twin.access, replace(request, check_roles=False, patience_seconds=STEADY_SECONDS, notes=notes, command=command)
 
 
 def _save(result: Journal, request: DrillRequest) -> None:

@@ -4,7 +4,7 @@ import platform
 import random
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -13,7 +13,7 @@ import redis
 
 from topologies.converge.hand_back import hand_back
 from topologies.converge.spread_primaries import spread_primaries
-from topologies.drills import steady_state
+from topologies.drills import steady_state, user_command
 from topologies.drills.alerts import alert_notes
 from topologies.drills.definition import Drill
 from topologies.drills.events import VERSION, Phase, Start
@@ -28,7 +28,8 @@ from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import Load, adapt_load
 from topologies.drills.load.processes import LoadProcesses, LoadRequest, start_load
 from topologies.drills.repetition import RECOVERY_SECONDS, STEADY_SECONDS, Progress, RepetitionRun, wait_until_steady
-from topologies.drills.report.journal import Circumstances, DrillSummary, Journal, write_up
+from topologies.drills.report.journal import Circumstances, CommandResult, DrillSummary, Journal, write_up
+from topologies.drills.user_command import UserCommand
 from topologies.drills.workloads.registry import why_unsupported
 from topologies.errors import InvalidInput, ToolkitError
 from topologies.health.drift import settings_drift
@@ -40,7 +41,7 @@ from topologies.spec.failover_time import failover_bound
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 HISTORY = "history.jsonl"
-REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html")
+REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html", user_command.LOG)
 ROLES_NOT_CHECKED = "Roles after another `pulumi up`: not checked."
 TIDY_SECONDS = 20.0
 """For how long a drill that ended early looks for its keys."""
@@ -59,7 +60,7 @@ class DrillRequest:
     `in_network`: clients run in the stack's network, else on this machine, through published ports. `patience_seconds`: how
     long the stack may take to become healthy before the drill is refused. `check_roles`: a `pulumi up` after the last
     repetition must keep all roles. `notes` go to the journal. `origin_url` names a PostgreSQL database behind the caches of
-    the workloads. `power` switches Docker hosts off and on.
+    the workloads. `power` switches Docker hosts off and on. `command` is the user's own load, started for each repetition.
     """
 
     drill: Drill
@@ -74,6 +75,7 @@ class DrillRequest:
     notes: tuple[str, ...] = ()
     origin_url: str = field(default="", repr=False)
     power: PowerSwitch | None = None
+    command: UserCommand | None = None
 
 
 @contextmanager
@@ -111,6 +113,7 @@ class DrillRunner:
         self._lanes = 0
         self._problems: list[str] = []
         self._notes = [*drill.notes, *request.notes, *([] if request.check_roles else [ROLES_NOT_CHECKED])]
+        self._commands: list[CommandResult] = []
         self._interrupted = False
 
     def run(self) -> Journal:
@@ -136,7 +139,8 @@ class DrillRunner:
                     break
         self._hand_back()
         repetitions = judge_history(lambda: read_history(history.path), self._criteria)
-        return write_up(self._circumstances(started), repetitions, _now(), self._problems, self._notes, self._interrupted)
+        circumstances = self._circumstances(started)
+        return write_up(circumstances, repetitions, _now(), self._problems, self._notes, self._interrupted, self._commands)
 
     def _require_fit(self) -> None:
         inventory, workloads = self._access.inventory, self._request.workloads
@@ -187,6 +191,7 @@ class DrillRunner:
             access = access.model_copy(update={"inventory": inventory})
         containers = StackContainers(access.inventory)
         request, run_id = self._request, f"{self._run_id}-{number}"
+        warm_up = request.command.warm_up_seconds if request.command else 0.0
         load_request = LoadRequest(
             access=access, load=self._load, run=run_id, slots=slots, in_network=request.in_network, first_lane=self._lanes,
             cut_off_shards=hit_shards if self._drill.fault.clients_inside else (), workloads=request.workloads,
@@ -195,20 +200,21 @@ class DrillRunner:
         with (
             noted(self._access.inventory, f"drill {self._drill.name}") as note_phase,
             start_load(load_request, containers, history, self._clock_origin) as load,
+            user_command.running(request.command) if request.command else nullcontext() as command,
         ):
             self._lanes += len(load.shard_of_lane)
             self._start_history(load, history)
             scene = Scene(
                 containers, access, request.in_network, tuple(roles.primaries.values()),
                 lambda shard: steady_state.probe_key(shard, slots, run_id), self._report_progress, load.renew_logins,
-                request.power,
+                request.power, has_host_clients=request.command is not None,
             )  # fmt: skip
             fault = create_fault(self._drill, scene, targets)
             history.add(Phase(load.clock.now(), "begin", number))
             self._report_progress(f"run {number}: {self._load.summary}; target {', '.join(fault.names)}")
             run = RepetitionRun(
                 number=number, drill=self._drill, access=access, slots=slots, run_id=run_id, fault=fault, load=load,
-                history=history, steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout),
+                history=history, steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up),
                 recovery_seconds=self._recovery_seconds(), check_roles=request.check_roles and number == request.repetitions,
                 report_progress=self._report_progress, note_phase=note_phase, notes=self._notes, problems=self._problems,
             )  # fmt: skip
@@ -217,6 +223,9 @@ class DrillRunner:
             finally:
                 self._access = fault.current_access(self._access)
             self._notes += alert_notes(self._access.inventory, run.fault_time, time.time())
+            if command:
+                self._report_progress(f"run {number}: waiting for your command to end")
+                self._commands.append(command.result(number, run.fault_time, request.directory))
         self._spread_primaries()
 
     def _note_drift(self, observation: Observation) -> None:

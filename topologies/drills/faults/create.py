@@ -45,6 +45,8 @@ class Scene:
     report_progress: Callable[[str], None]
     renew_logins: Callable[[Access, float], None]
     power: PowerSwitch | None = None
+    has_host_clients: bool = False
+    """The user's own command runs on this machine, wherever the drill's clients are."""
 
 
 def create_fault(drill: Drill, scene: Scene, targets: Targets) -> Fault:
@@ -59,8 +61,9 @@ def _other_side(scene: Scene, targets: Targets) -> list[str]:
     inventory = scene.access.inventory
     names = {node.name for node in targets}
     network = inventory.network.subnet.rpartition(".")[0]
-    clients = f"{network}.{MAIN_OCTET}" if scene.clients_in_network else f"{network}.1"
-    return [*(node.address for node in inventory.nodes if node.name not in names), clients]
+    clients = [f"{network}.{MAIN_OCTET}"] if scene.clients_in_network else []
+    gateway = [f"{network}.1"] if scene.has_host_clients or not scene.clients_in_network else []
+    return [*(node.address for node in inventory.nodes if node.name not in names), *clients, *gateway]
 
 
 def _partition(scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:

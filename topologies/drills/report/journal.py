@@ -54,6 +54,18 @@ class DrillSummary(_Model):
     plan: dict[str, Any] = {}
 
 
+class CommandResult(_Model):
+    """How the user's own command (`--with`) fared in one repetition. `exit_code` is negative for a signal."""
+
+    repetition: int
+    command: str
+    exit_code: int
+    seconds: float
+    verdict: Verdict
+    sentence: str
+    last_lines: tuple[str, ...] = ()
+
+
 class Circumstances(_Model):
     """What was run, where, and what it was judged by."""
 
@@ -77,6 +89,7 @@ class Journal(Circumstances):
     summary: str
     repetitions: tuple[Repetition, ...]
     figures: tuple[FigureSummary, ...]
+    commands: tuple[CommandResult, ...] = ()
     problems: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     interrupted: bool = False
@@ -95,17 +108,24 @@ class Journal(Circumstances):
 
 def write_up(
     circumstances: Circumstances, repetitions: Sequence[Repetition], finished: str, problems: Sequence[str] = (),
-    notes: Sequence[str] = (), interrupted: bool = False,
+    notes: Sequence[str] = (), interrupted: bool = False, commands: Sequence[CommandResult] = (),
 ) -> Journal:  # fmt: skip
     """The journal of a drill. Without any repetition its result is at best unknown."""
-    result = result_of([repetition.verdict for repetition in repetitions], problems, interrupted)
+    verdicts = [repetition.verdict for repetition in repetitions]
+    summary = summarise_result(result_of(verdicts, problems, interrupted), repetitions, problems)
+    if commands:
+        verdict = worst(command.verdict for command in commands)
+        sentence = _sentence(next(command.sentence for command in commands if command.verdict is verdict))
+        summary = f"{summary} {sentence}" if verdict is Verdict.TRUE else f"{sentence} The stack itself: {summary}"
+        verdicts = [worst(verdicts), verdict]
     return Journal(
         **dict(circumstances),
         finished=finished,
-        result=result,
-        summary=summarise_result(result, repetitions, problems),
+        result=result_of(verdicts, problems, interrupted),
+        summary=summary,
         repetitions=tuple(repetitions),
         figures=summarise_figures(repetitions),
+        commands=tuple(commands),
         problems=tuple(problems),
         notes=tuple(notes),
         interrupted=interrupted,

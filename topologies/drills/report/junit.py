@@ -29,6 +29,9 @@ def _cases(journal: Journal) -> Iterator[_Case]:
             yield _Case(f"{prefix}objective {outcome.name}", outcome.verdict, outcome.text)
         for use in repetition.uses:
             yield _Case(f"{prefix}workload {use.name}", use.verdict, use.sentence, use.details)
+    for command in journal.commands:
+        prefix = f"repetition {command.repetition}: " if len(journal.repetitions) > 1 else ""
+        yield _Case(f"{prefix}your command", command.verdict, command.sentence, command.last_lines)
     for problem in journal.problems:
         yield _Case("the drill itself", Verdict.UNKNOWN, problem)
 

@@ -1,0 +1,108 @@
+"""The user's own load: a shell command that runs on this machine while the fault happens. Its exit code is its verdict."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import tempfile
+import threading
+import time
+from collections import deque
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO, Any
+
+from topologies.drills.judge.verdict import Verdict
+from topologies.drills.report.journal import CommandResult
+from topologies.stack.connection_variables import variables
+
+LOG = "command.log"
+STOP_SECONDS = 5.0
+TAIL_LINES, LINE_CHARACTERS = 20, 500
+
+
+@dataclass(frozen=True)
+class UserCommand:
+    """`connection` is the stack's output. The fault comes after `warm_up_seconds`; after the heal, it has `timeout_seconds`."""
+
+    line: str
+    connection: Mapping[str, Any] = field(repr=False)
+    warm_up_seconds: float = 2.0
+    timeout_seconds: float = 60.0
+
+    def redacted(self, text: str) -> str:
+        return text.replace(self.connection["password"], "***")
+
+
+def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool) -> tuple[Verdict, str]:
+    """`exit_code` is negative for a signal. Pure."""
+    ended = f"exited with code {exit_code}" if exit_code >= 0 else f"was ended by signal {-exit_code}"
+    if not saw_fault:
+        return Verdict.UNKNOWN, f"your command {ended} before the fault, so it proves nothing"
+    if exit_code == 0:
+        return Verdict.TRUE, "your command ran through the fault and exited with code 0"
+    if was_stopped:
+        return Verdict.UNKNOWN, "your command did not end within --with-timeout; let it end by itself, or exit with 0 on SIGTERM"
+    return Verdict.FALSE, f"your command {ended}"
+
+
+class RunningCommand:
+    def __init__(self, command: UserCommand, environment: Mapping[str, str], output: IO[bytes]) -> None:
+        self._command, self._output = command, output
+        self._began = self._ended = time.time()
+        self._process = subprocess.Popen(  # noqa: S602 - the user's own shell line
+            command.line, shell=True, env={**os.environ, **environment}, stdin=subprocess.DEVNULL, stdout=output,
+            stderr=subprocess.STDOUT, start_new_session=True,
+        )  # fmt: skip
+        self._waiter = threading.Thread(target=self._note_end, daemon=True)
+        self._waiter.start()
+
+    def _note_end(self) -> None:
+        self._process.wait()
+        self._ended = time.time()
+
+    def result(self, repetition: int, fault_time: float, directory: Path) -> CommandResult:
+        """Wait for the end, and append the output to the report's log. `fault_time` is a Unix time."""
+        self._waiter.join(self._command.timeout_seconds)
+        was_stopped = self._waiter.is_alive()
+        self.stop()
+        code = self._process.returncode
+        verdict, sentence = judge_command(code, was_stopped, self._ended > fault_time)
+        return CommandResult(
+            repetition=repetition, command=self._command.redacted(self._command.line), exit_code=code, verdict=verdict,
+            seconds=round(self._ended - self._began, 3), sentence=sentence, last_lines=self._save_output(directory / LOG),
+        )  # fmt: skip
+
+    def stop(self) -> None:
+        """End the command and everything that it started."""
+        for number in (signal.SIGTERM, signal.SIGKILL):
+            with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS refuses a group of zombies
+                os.killpg(self._process.pid, number)
+            self._waiter.join(STOP_SECONDS)
+
+    def _save_output(self, path: Path) -> tuple[str, ...]:
+        tail: deque[str] = deque(maxlen=TAIL_LINES)
+        self._output.seek(0)
+        with path.open("a", encoding="utf-8") as log:
+            for raw in self._output:
+                line = self._command.redacted(raw.decode(errors="replace"))
+                log.write(line)
+                tail.append(line.rstrip()[:LINE_CHARACTERS])
+        return tuple(tail)
+
+
+@contextlib.contextmanager
+def running(command: UserCommand) -> Iterator[RunningCommand]:
+    """The command with REDIS_URL and related variables. It is ended with the block, whatever happens."""
+    with tempfile.TemporaryFile() as output, tempfile.NamedTemporaryFile("w", suffix=".crt") as ca_file:
+        environment = variables(command.connection, "host")
+        if ca := command.connection.get("ca"):
+            ca_file.write(ca)
+            ca_file.flush()
+            environment["REDIS_CA_FILE"] = ca_file.name
+        process = RunningCommand(command, environment, output)
+        try:
+            yield process
+        finally:
+            process.stop()
