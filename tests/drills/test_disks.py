@@ -10,7 +10,7 @@ from tests.unit.drills.stacks import inventory
 from tests.waiting import wait_until
 from topologies.drills import twin
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
-from topologies.drills.faults.disk import CUT_RIGHTS, lost_bytes, run_on_disk
+from topologies.drills.faults.disk import lost_bytes, run_on_disk
 from topologies.errors import Undetermined
 from topologies.hosts import owned_objects
 from topologies.stack.inventory import NodeEntry
@@ -52,7 +52,7 @@ def test_a_power_cut_loses_what_was_not_synced(node: NodeEntry) -> None:
     )  # fmt: skip
     wait_until("the first write", lambda: "" if b"written" in writer.logs() else "nothing yet", 30)
     writer.pause()
-    before = run_on_disk(containers, node, "cut", cap_drop=["ALL"], cap_add=CUT_RIGHTS)
+    before = run_on_disk(containers, node, "cut")
     writer.remove(force=True)
     after = run_on_disk(containers, node, "sizes")
     assert (before, after) == ({"log": SYNCED + UNSYNCED}, {"log": SYNCED})

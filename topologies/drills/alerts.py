@@ -12,7 +12,7 @@ from topologies.stack.inventory import Inventory
 
 def alert_notes(inventory: Inventory, fault: float, until: float) -> Iterator[str]:
     """For the report: when each alert came. `fault` and `until` are Unix times. Nothing for a stack that nobody watches."""
-    if inventory.spec.get("monitoring") is None:
+    if inventory.declared.monitoring is None:
         return
     raised = first_raised(inventory.stack, fault, until)
     if raised is None:

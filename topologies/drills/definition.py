@@ -12,7 +12,7 @@ from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.plural import plural
 from topologies.spec.failover_time import FaultKind
-from topologies.spec.fields.backup import REST, BackupSettings
+from topologies.spec.fields.backup import REST
 from topologies.spec.objectives import Objectives
 from topologies.spec.ports_and_subnets import port_shift
 from topologies.stack.inventory import Inventory, Topology
@@ -153,12 +153,12 @@ class Drill(_Model):
         if not inventory.tls:
             return f"{self.name} needs TLS, and {inventory.stack} has none; set tls to preferred or required"
         own = f"{self.name} replaces what `up` has issued, and {inventory.stack} has certificates of your own (tls.ca)"
-        return own if inventory.spec["tls"].get("ca") else None
+        return own if inventory.declared.tls.ca else None
 
     def _missing_backups(self, inventory: Inventory) -> str | None:
         """What a stack lacks to recover from a loss of its data, or None."""
         stack = inventory.stack
-        settings = BackupSettings.model_validate(inventory.spec.get("backup", {}))
+        settings = inventory.declared.backup
         if self.fault.do == "flush":
             needs = f"{self.name} needs an archive, and {stack} has none; set backup.point_in_time to true"
             return None if settings.point_in_time else needs

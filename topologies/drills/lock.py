@@ -13,6 +13,7 @@ from docker.errors import APIError, NotFound
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.errors import Busy, Unreachable
 from topologies.hosts import owned_objects
+from topologies.hosts.container import ContainerDescription, create_container, remove_container
 from topologies.stack.inventory import Access
 from topologies.stack.lock import DRILL
 from topologies.stack.runs import is_alive
@@ -40,20 +41,18 @@ def load_lock(containers: StackContainers, drill: str) -> Iterator[None]:
     stack = containers.inventory.stack
     holder = f"{drill}, by {getpass.getuser()} on {socket.gethostname()} (process {os.getpid()})"
     since = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    labels = {**owned_objects.labels(PURPOSE, stack), HOLDER: f"{holder}, since {since}"}
+    lock = ContainerDescription(image=HELPER_IMAGE, command=["true"], name=lock_name(stack), labels=labels)
     try:
-        container = containers.client.containers.create(
-            HELPER_IMAGE, ["true"], name=lock_name(stack), network_mode="none",
-            labels={**owned_objects.labels(PURPOSE, stack), HOLDER: f"{holder}, since {since}"},
-        )  # fmt: skip
+        container = create_container(containers.client, lock)
     except APIError as error:
         if error.status_code != CONFLICT:
-            raise Unreachable(f"the drill's lock cannot be created: {error.explanation or error}; run `make images`") from None
+            raise Unreachable(f"the drill's lock cannot be created: {error.explanation or error}") from None
         raise _busy(containers) from None
     try:
         yield
     finally:
-        with contextlib.suppress(NotFound, APIError):
-            container.remove(force=True)
+        remove_container(container)
 
 
 def _busy(containers: StackContainers) -> Busy:

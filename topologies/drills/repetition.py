@@ -18,6 +18,7 @@ from topologies.hosts.update_stack import update_stack
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
 from topologies.switchover import switchover
+from topologies.waiting import Wait
 
 RECOVERY_SECONDS = 60.0
 """How long to wait for writes after a heal."""
@@ -105,12 +106,11 @@ class RepetitionRun:
 
     def _send_enough(self, requests: int) -> None:
         """Let the load run until it has sent so many requests: on a slow machine, too, their number proves something."""
-        deadline = time.monotonic() + ENOUGH_SECONDS
-        while (sent := self.load.operations()) < requests:
-            if time.monotonic() > deadline:
-                self.notes.append(f"Run {self.number}: only {sent:,} requests were sent, not {requests:,}")
-                return
-            self._hold(POLL_SECONDS)
+        wait = Wait(f"{requests:,} requests", ENOUGH_SECONDS, POLL_SECONDS)
+        while (sent := self.load.operations()) < requests and wait.pause():
+            self.load.check()
+        if sent < requests:
+            self.notes.append(f"Run {self.number}: only {sent:,} requests were sent, not {requests:,}")
 
     def _finish(self) -> None:
         """Stop the load, ask every node for its state, and read everything back."""
@@ -219,10 +219,9 @@ class RepetitionRun:
 
     def _hold(self, seconds: float) -> None:
         """Let the load run for a while, and notice if it cannot."""
-        deadline = time.monotonic() + seconds
-        while (left := deadline - time.monotonic()) > 0:
+        wait = Wait("the load", seconds, POLL_SECONDS)
+        while wait.pause():
             self.load.check()
-            time.sleep(min(POLL_SECONDS, left))
 
     @contextlib.contextmanager
     def _always_heal(self) -> Iterator[None]:
@@ -247,17 +246,16 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Progress,
 
     It has to be healthy `settle_seconds` later, too: a failover may begin just after the fault that caused it has ended.
     """
-    deadline = time.monotonic() + seconds
+    wait = Wait("a healthy stack", seconds, POLL_SECONDS)
     while True:
         used_before = time.process_time()
         problem = steady_state.find_problem(access)
         if problem is None and settle_seconds:
             time.sleep(settle_seconds)  # without a look meanwhile, which would take processor time from the clients
             problem = steady_state.find_problem(access)
-        if problem is None:
-            return None
-        if time.monotonic() > deadline:
-            if seconds:
-                report_progress(f"  not healthy after {seconds:g} s: {problem}")
-            return problem
-        time.sleep(max(POLL_SECONDS, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used_before)))
+        if problem is None or not wait.pause(problem):
+            break
+        time.sleep(max(0.0, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used_before) - POLL_SECONDS))
+    if problem and seconds:
+        report_progress(f"  not healthy after {seconds:g} s: {problem}")
+    return problem

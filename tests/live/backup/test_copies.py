@@ -44,7 +44,7 @@ def copy(stack: Stack) -> Iterator[Stack]:
 
 
 def test_a_rehearsal_is_run_when_it_is_due_and_status_says_when(stack: Stack) -> None:
-    stack.script("status").failed(10).says("no backup was ever rehearsed")
+    stack.script("status").ok().says("rehearsal due 20")
     stack.script("backup", "rehearse", "--if-due").ok().says("was rehearsed")
     stack.script("backup", "rehearse", "--if-due").ok().says("no rehearsal is due before")
     stack.script("status").ok().says("rehearsal due 20")

@@ -11,7 +11,7 @@ from topologies.drills.repetition import wait_until_steady
 
 @pytest.mark.parametrize(
     ("begins", "ends", "waited", "problem"),
-    [(0, 0, 1, None), (0, 3, 4, None), (0.5, 3, 4, None), (0, 9.5, 10.5, None), (0.5, 99, 10.25, "two primaries")],
+    [(0, 0, 1, None), (0, 3, 4, None), (0.5, 3, 4, None), (0, 9.5, 10.5, None), (0.5, 99, 10, "two primaries")],
     ids=["healthy", "failover", "failover that begins after the heal", "healthy just in time", "never healthy"],
 )
 def test_the_wait_ends_after_a_whole_healthy_second(
@@ -20,6 +20,7 @@ def test_the_wait_ends_after_a_whole_healthy_second(
     slept: list[float] = []
     clock = SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append, process_time=lambda: 0)
     monkeypatch.setattr(repetition, "time", clock)
+    monkeypatch.setattr("topologies.waiting.time", clock)
     monkeypatch.setattr(steady_state, "find_problem", lambda _: "two primaries" if begins <= sum(slept) < ends else None)
     access: Any = None
     assert wait_until_steady(access, 10, print, settle_seconds=1) == problem
@@ -36,7 +37,8 @@ def test_looks_at_a_large_stack_take_a_fifth_of_a_processor(monkeypatch: pytest.
 
     clock = SimpleNamespace(monotonic=lambda: sum(slept + used), sleep=slept.append, process_time=lambda: sum(used))
     monkeypatch.setattr(repetition, "time", clock)
+    monkeypatch.setattr("topologies.waiting.time", clock)
     monkeypatch.setattr(steady_state, "find_problem", look)
     access: Any = None
     assert wait_until_steady(access, 90, print) is None
-    assert slept == [8, 8]
+    assert sum(slept) == 8 + 8

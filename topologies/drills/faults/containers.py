@@ -10,6 +10,7 @@ from docker.models.containers import Container
 
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.hosts import owned_objects
+from topologies.hosts.container import ROOT, ContainerDescription
 from topologies.hosts.node_containers import TRIES, run_script
 from topologies.hosts.stack_engines import StackEngines
 from topologies.stack.inventory import Inventory, NodeEntry
@@ -76,6 +77,10 @@ class StackContainers:
             return [job(nodes[0])]
         with ThreadPoolExecutor(max(1, len(nodes))) as pool:
             return [future.result() for future in [pool.submit(job, node) for node in nodes]]
+
+    def helper(self, name: str, command: Sequence[str], **privileges: Any) -> ContainerDescription:
+        """A helper container that runs as root, with the capabilities, mounts and network in `privileges`."""
+        return ContainerDescription(image=HELPER_IMAGE, command=command, user=ROOT, **self.helper_options(name), **privileges)
 
     def helper_options(self, name: str) -> dict[str, Any]:
         """Name and labels of a new helper container, so that `heal` finds it."""

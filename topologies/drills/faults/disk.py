@@ -6,34 +6,35 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 import redis
-from docker.errors import ContainerError, DockerException
+from docker.errors import DockerException
 
 from topologies.drills.faults import disk_agent
-from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
+from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
+from topologies.hosts.container import ContainerFailed, Mount, run_container
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access, NodeEntry
 
 AGENT = Path(disk_agent.__file__)
-CUT_RIGHTS = ["SYS_ADMIN", "DAC_READ_SEARCH"]
-"""To stop a file system, and to open a folder that only the server's user may read."""
 NOTICE_SECONDS = 10.0
 """A server notices a full disk with its next write; with `everysec` that may be a second later."""
 
 
-def run_on_disk(containers: StackContainers, node: NodeEntry, command: str, **options: Any) -> Any:
+def run_on_disk(containers: StackContainers, node: NodeEntry, command: str) -> Any:
     """The JSON that a command of the disk agent prints on the disk of a node; None if it prints nothing."""
+    helper = containers.helper(
+        "disk",
+        ["python3", "-c", AGENT.read_text(encoding="utf-8"), command],
+        capabilities=["DAC_OVERRIDE", *(["SYS_ADMIN"] if command == "cut" else [])],  # the latter stops a file system
+        mounts=[Mount(node.volume, str(disk_agent.DATA), writable=True)],
+        memory_mib=None,  # the disk's page cache counts against it
+    )
     try:
-        output: bytes = containers.engines.of(node).containers.run(
-            HELPER_IMAGE, ["-c", AGENT.read_text(encoding="utf-8"), command], entrypoint="python3", user="0:0", remove=True,
-            network_mode="none", volumes={node.volume: {"bind": str(disk_agent.DATA), "mode": "rw"}},
-            **containers.helper_options("disk"), **options,
-        )  # fmt: skip
-    except ContainerError as error:
-        message = error.stderr.decode(errors="replace") if isinstance(error.stderr, bytes) else str(error)
-        raise FaultFailed(f"`{command}` on the disk of {node.name} failed: {message.strip()[-300:]}") from None
+        output = run_container(containers.engines.of(node), helper)
+    except ContainerFailed as error:
+        raise FaultFailed(f"`{command}` on the disk of {node.name} failed: {str(error)[-300:]}") from None
     except DockerException as error:
         raise FaultFailed(f"no helper can be started on the disk of {node.name}: {error}") from None
     return json.loads(output) if output.strip() else None
@@ -51,12 +52,8 @@ class PowerLoss(Fault):
     def inject(self) -> str:
         """Freeze the servers first, so that none acknowledges a write after its disk has stopped."""
         self.containers.each(self.targets, lambda node: self.containers.order(node, "pause"))
-
-        def cut(node: NodeEntry) -> Mapping[str, int]:
-            sizes: Mapping[str, int] = run_on_disk(self.containers, node, "cut", cap_drop=["ALL"], cap_add=CUT_RIGHTS)
-            return sizes
-
-        self._sizes = dict(zip(self.names, self.containers.each(self.targets, cut), strict=True))
+        sizes = self.containers.each(self.targets, lambda node: run_on_disk(self.containers, node, "cut"))
+        self._sizes = dict(zip(self.names, sizes, strict=True))
         self.containers.each(self.targets, lambda node: self.containers.order(node, "kill", "SIGKILL"))
         return f"{', '.join(self.names)} frozen, their disks stopped without a sync, then SIGKILL"
 

@@ -1,6 +1,5 @@
 """What every fault is made of."""
 
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar
@@ -8,6 +7,7 @@ from typing import ClassVar
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.waiting import Wait
 
 POLL_SECONDS = 0.02
 EVIDENCE_SECONDS = 5.0
@@ -15,11 +15,10 @@ EVIDENCE_SECONDS = 5.0
 
 def wait_for(what: str, look: Callable[[], str | None], seconds: float = EVIDENCE_SECONDS) -> str:
     """Call `look` until it returns a sentence; raises FaultFailed with `what` was expected after `seconds`."""
-    deadline = time.monotonic() + seconds
+    wait = Wait(what, seconds, POLL_SECONDS)
     while (found := look()) is None:
-        if time.monotonic() > deadline:
+        if not wait.pause():
             raise FaultFailed(f"{what} was not seen within {seconds:g} s")
-        time.sleep(POLL_SECONDS)
     return found
 
 

@@ -1,7 +1,5 @@
 """Undoes whatever drills left in a stack, without knowing what they did: after Ctrl-C, after kill -9, from another machine."""
 
-import time
-
 from topologies.drills import lock, twin
 from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.faults.network import remove_rules
@@ -14,6 +12,7 @@ from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import DRILL
 from topologies.stack.stack import locks_of
+from topologies.waiting import Wait
 
 POLL_SECONDS = 0.5
 
@@ -80,8 +79,7 @@ def wait_until_healed(access: Access, seconds: float) -> str | None:
 
     Returns what is still wrong after `seconds`, None if nothing is.
     """
-    containers, deadline = StackContainers(access.inventory), time.monotonic() + seconds
-    while (problem := find_problem(access) or primaries_that_stop(access)) is not None and time.monotonic() < deadline:
+    containers, wait = StackContainers(access.inventory), Wait("a healthy stack", seconds, POLL_SECONDS)
+    while (problem := find_problem(access) or primaries_that_stop(access)) and wait.pause(problem):
         ensure_all_running(containers, access.inventory.nodes)
-        time.sleep(POLL_SECONDS)
     return problem

@@ -1,7 +1,6 @@
 """The loss of a whole Docker host: its power is really cut, or everything of the stack on it is killed at once."""
 
 import subprocess
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
@@ -12,6 +11,7 @@ from topologies.drills.faults.process import KillAndKeepDown
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import docker_client
 from topologies.stack.inventory import NodeEntry
+from topologies.waiting import retry
 
 SWITCH_SECONDS = 60.0
 BOOT_SECONDS = 300.0
@@ -75,13 +75,9 @@ class LoseHost(KillAndKeepDown):
         self.containers.engines.reconnect()
         # After a boot, Docker starts no container until the swarm has given its network back.
         passing = (Unreachable, OSError) if self._power is None else (Unreachable, OSError, FaultFailed)
-        deadline = time.monotonic() + BOOT_SECONDS
-        while True:
-            try:
-                done = super().heal()
-                return done if self._power is None else f"the power of {' and '.join(self._hosts)} is on again, {done}"
-            except passing as error:
-                if time.monotonic() > deadline:
-                    hosts = " and ".join(self._hosts)
-                    raise FaultFailed(f"{hosts} did not come back within {BOOT_SECONDS:g} s: {error}") from None
-                time.sleep(POLL_SECONDS)
+        hosts = " and ".join(self._hosts)
+        try:
+            done = retry(f"{hosts} to come back", super().heal, BOOT_SECONDS, POLL_SECONDS, on=passing)
+        except passing as error:
+            raise FaultFailed(f"{hosts} did not come back within {BOOT_SECONDS:g} s: {error}") from None
+        return done if self._power is None else f"the power of {hosts} is on again, {done}"

@@ -6,13 +6,14 @@ rules belong to the namespace: they outlive the helper, and `heal` finds them th
 
 import contextlib
 from collections.abc import Iterable, Sequence
-from typing import Any, ClassVar, Literal
+from typing import ClassVar, Literal
 
-from docker.errors import APIError, NotFound
+from docker.errors import APIError
 
-from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
+from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.hosts.container import TEMPORARY, remove_container, start_container
 from topologies.hosts.node_containers import TRIES, run_script
 from topologies.stack.inventory import NodeEntry
 
@@ -33,6 +34,8 @@ left=$(iptables-save | grep -c REDIS-DRILL; tc qdisc show dev {DEVICE} | grep -c
 """Removes every rule that a drill may have left; fails if one remains."""
 HAS_RULES = f"iptables-save | grep -q REDIS-DRILL || tc qdisc show dev {DEVICE} | grep -q tbf"
 """Succeeds if a drill left something."""
+WHILE_CONNECTED = f"for _ in $(seq 720); do sleep 5; grep -q {DEVICE}: /proc/net/dev || break; done"
+"""A helper whose owner was killed ends with its node, or after an hour."""
 COUNT_DROPPED = (
     f"for c in {CHAIN_IN} {CHAIN_OUT}; do iptables -w -nvxL $c; done | awk '$3 == \"DROP\" {{n += $1}} END {{print n + 0}}'"
 )
@@ -43,17 +46,12 @@ class NetworkHelper:
 
     def __init__(self, containers: StackContainers, node: NodeEntry) -> None:
         self._node = node
+        helper = containers.helper(
+            "network", ["sh", "-c", WHILE_CONNECTED], capabilities=["NET_ADMIN", "NET_RAW"], memory_mib=64, auto_remove=True,
+            network=f"container:{node.container}", environment={"XTABLES_LOCKFILE": f"{TEMPORARY}/xtables.lock"},
+        )  # fmt: skip
         try:
-            self._container: Any = containers.engines.of(node).containers.create(
-                HELPER_IMAGE, ["sleep", "3600"], init=True, auto_remove=True, mem_limit="64m",
-                network_mode=f"container:{node.container}", cap_drop=["ALL"], cap_add=["NET_ADMIN", "NET_RAW"],
-                log_config={"Type": "none"}, **containers.helper_options("network"),
-            )  # fmt: skip
-            try:
-                self._container.start()
-            except APIError:
-                self.close()
-                raise
+            self._container = start_container(containers.engines.of(node), helper)
         except APIError as error:
             raise FaultFailed(f"no helper can be started beside {node.container}: {error.explanation or error}") from None
 
@@ -72,8 +70,7 @@ class NetworkHelper:
         return code, text
 
     def close(self) -> None:
-        with contextlib.suppress(APIError, NotFound):
-            self._container.remove(force=True)
+        remove_container(self._container)
 
 
 def remove_rules(containers: StackContainers, node: NodeEntry) -> bool:
@@ -145,12 +142,11 @@ class NetworkFault(Fault):
 
     def heal(self) -> str:
         def clean(node: NodeEntry) -> None:
-            helper = self._helpers.pop(node.name, None)
-            is_clean = helper is not None and helper.run(CLEAN, check=False)[0] == 0
-            if helper is not None:
-                helper.close()
-            if not is_clean:
-                remove_rules(self.containers, node)
+            if helper := self._helpers.pop(node.name, None):
+                with contextlib.closing(helper), contextlib.suppress(FaultFailed):  # a new helper tries again, and reports
+                    helper.run(CLEAN)
+                    return
+            remove_rules(self.containers, node)
 
         self.containers.each(self.targets, clean)
         return f"the network of {', '.join(self.names)} is as it was"

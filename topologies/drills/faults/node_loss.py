@@ -65,7 +65,7 @@ class RemoveNode(Fault):
 
     def inject(self) -> str:
         self.containers.each(self.targets, lambda node: self.containers.order(node, "remove", force=True))
-        if self.containers.inventory.spec.get("backup", {}).get("point_in_time"):
+        if self.containers.inventory.declared.backup.point_in_time:
             self._remove_backup_agent()  # it reads the volumes, and Docker removes none that is in use
         self.containers.each(self.targets, self._remove_volume)
         return f"{', '.join(self.names)} removed, container and data volume"

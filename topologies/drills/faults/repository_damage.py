@@ -3,14 +3,14 @@
 import json
 from pathlib import Path
 
-from docker.errors import ContainerError, DockerException
+from docker.errors import DockerException
 
 from topologies.backup.job.job_context import HOME, LOCAL
 from topologies.backup.job.run_job import home_volume, repository_mount
 from topologies.drills.faults import repository_damage_agent
-from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
+from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.spec.fields.backup import BackupSettings
+from topologies.hosts.container import ContainerFailed, Mount, run_container
 
 AGENT = Path(repository_damage_agent.__file__)
 
@@ -20,7 +20,7 @@ class RepositoryDamage:
 
     def __init__(self, containers: StackContainers) -> None:
         self._containers = containers
-        self._settings = BackupSettings.model_validate(containers.inventory.spec["backup"])
+        self._settings = containers.inventory.declared.backup
         self.is_done = False
         self.file = ""
 
@@ -40,19 +40,16 @@ class RepositoryDamage:
 
     def _run(self, *arguments: str) -> bytes:
         inventory = self._containers.inventory
-        mounts = {home_volume(inventory.stack): {"bind": str(HOME), "mode": "ro"}}
+        network = inventory.network.name
+        mounts = [Mount(home_volume(inventory.stack), str(HOME))]
         if source := repository_mount(inventory.stack, self._settings):
-            mounts[source] = {"bind": LOCAL, "mode": "rw"}
+            mounts.append(Mount(source, LOCAL, writable=True))
         repository = self._settings.repository if self._settings.is_remote else LOCAL
+        command = ["python3", "-c", AGENT.read_text(encoding="utf-8"), repository, *arguments]
+        helper = self._containers.helper("damage", command, capabilities=["DAC_OVERRIDE"], mounts=mounts, network=network)
         try:
-            output: bytes = self._containers.client.containers.run(
-                HELPER_IMAGE, ["-c", AGENT.read_text(encoding="utf-8"), repository, *arguments], entrypoint="python3",
-                user="0:0", network=inventory.network.name, remove=True, volumes=mounts,
-                **self._containers.helper_options("damage"),
-            )  # fmt: skip
-        except ContainerError as error:
-            message = error.stderr.decode(errors="replace") if isinstance(error.stderr, bytes) else ""
-            raise FaultFailed(message.strip() or str(error)) from None
+            return run_container(self._containers.client, helper)
+        except ContainerFailed as error:
+            raise FaultFailed(str(error)) from None
         except DockerException as error:
             raise FaultFailed(f"the files of the repository cannot be reached: {error}") from None
-        return output

@@ -9,9 +9,9 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
 from topologies.stack.inventory import NodeEntry
+from topologies.waiting import wait_until
 
 HEALTHY_SECONDS = 60.0
-POLL_SECONDS = 0.1
 
 
 def restart_order(targets: Sequence[NodeEntry], primaries: Sequence[str]) -> tuple[NodeEntry, ...]:
@@ -41,19 +41,14 @@ class RollingRestart(Fault):
             stopped = time.monotonic() - node_began
             self._exit_codes[node.name] = int(self.containers.state(node)["ExitCode"])
             ensure_running(self.containers, node)
-            self._wait_until_healthy(node)
+            wait_until(
+                f"a healthy stack after the restart of {node.name}", self._find_problem, HEALTHY_SECONDS, error=FaultFailed
+            )
             healthy = time.monotonic() - node_began
             self._report_progress(
                 f"  {number} of {len(self.targets)}: {node.name} stopped in {stopped:.1f} s, all healthy after {healthy:.1f} s"
             )
         return f"{len(self.targets)} nodes restarted one after the other in {time.monotonic() - began:.1f} s"
-
-    def _wait_until_healthy(self, node: NodeEntry) -> None:
-        deadline = time.monotonic() + HEALTHY_SECONDS
-        while (problem := self._find_problem()) is not None:
-            if time.monotonic() > deadline:
-                raise FaultFailed(f"the stack was not healthy {HEALTHY_SECONDS:g} s after the restart of {node.name}: {problem}")
-            time.sleep(POLL_SECONDS)
 
     def evidence(self) -> str:
         wrong = [f"{name} ended with {code}" for name, code in self._exit_codes.items() if code != 0]

@@ -18,7 +18,6 @@ from topologies.servers.node_connections import Fleet, endpoint, node_client
 from topologies.servers.replies import info_fields, text
 from topologies.servers.tls_handshake import certificate_of, fingerprint_at
 from topologies.spec.durations import seconds_of
-from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.stack.stack import Stack, origin_of
@@ -49,7 +48,7 @@ class Rotate(Fault):
     ) -> None:  # fmt: skip
         super().__init__(containers, targets)
         self._before = self._after = access
-        declared = RotationSettings.model_validate(access.inventory.spec.get("rotation", {}))
+        declared = access.inventory.declared.rotation
         self._grace_seconds = min(grace_seconds, seconds_of(declared.grace))
         self._renew_logins = renew_logins
         self._report_progress = report_progress

@@ -7,7 +7,6 @@ Events:
     left     value: jobs that were still in the queue at the end
 """
 
-import time
 from collections import Counter
 from typing import Any
 
@@ -17,6 +16,7 @@ from topologies.drills.workloads.workload import Workload
 from topologies.plural import plural
 from topologies.recipes.job_queue import Job, JobQueue
 from topologies.recipes.request import Client, as_text
+from topologies.waiting import Wait
 
 QUEUES = 3
 VISIBILITY_SECONDS = 1.0
@@ -73,10 +73,9 @@ class QueuePlayer(Player):
         """Works off what is left in the queues: every job is processed now, or becomes a dead letter."""
         for name in self.tags[:QUEUES]:
             queue = self.queue(instance.client, name)
-            deadline = time.monotonic() + EMPTY_SECONDS
-            while queue.size() and time.monotonic() < deadline:
+            wait = Wait("an empty queue", EMPTY_SECONDS)
+            while queue.size() and wait.pause():
                 self.work_off(instance, queue)
-                time.sleep(0.1)
             for job_id in queue.dead_letters():
                 instance.record("dead", job_id, self.now())
             if left := queue.size():

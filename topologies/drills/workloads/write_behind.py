@@ -6,7 +6,6 @@ Events:
     left   value: changes that were still in the buffer at the end
 """
 
-import time
 from collections import Counter
 from typing import Any
 
@@ -16,6 +15,7 @@ from topologies.drills.workloads.workload import Workload
 from topologies.plural import plural
 from topologies.recipes.request import Client
 from topologies.recipes.write_behind import Apply, WriteBehind
+from topologies.waiting import Wait
 
 BUFFERS = 3
 VISIBILITY_SECONDS = 1.0
@@ -63,10 +63,10 @@ class WriteBehindPlayer(Player):
         """Flushes the rest and records what the database has."""
         database = self.database()
         for buffer in self.buffers(instance.client):
-            deadline = time.monotonic() + EMPTY_SECONDS
-            while buffer.size() and time.monotonic() < deadline:
+            wait = Wait("an empty buffer", EMPTY_SECONDS)
+            while buffer.size() and wait.left:
                 if not buffer.flush_one(instance.name, database.apply):
-                    time.sleep(0.1)
+                    wait.pause()
             if left := buffer.size():
                 instance.record("left", "", self.now(), left)
         for row in database.all_keys():

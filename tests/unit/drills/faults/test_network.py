@@ -23,7 +23,7 @@ def test_clients_that_are_cut_off_get_a_helper_with_a_valid_name(monkeypatch: py
     engine = MagicMock()
     monkeypatch.setattr(containers.engines, "of", lambda _node: engine)
     NetworkHelper(containers, as_node(cut_off_container(stack), stack.nodes[0]))
-    name = engine.containers.create.call_args.kwargs["name"]
+    name = engine.api.create_container_from_config.call_args.args[1]
     assert re.fullmatch(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+", name)
 
 
