@@ -35,6 +35,7 @@ def create_carrier(client: Any, plan: Plan) -> None:
         image=plan.image,
         command=[*COMMAND, "hold"],
         labels=plan.carrier_labels,
+        name=plan.carrier,
         user=ROOT,  # owns the volume
         mounts=[Mount(plan.config_volume, CONFIG, writable=True)],
         open_stdin=True,

@@ -10,9 +10,11 @@ from typing import Any
 
 from docker.errors import APIError
 
+from topologies.endpoint.container import endpoint_description
+from topologies.endpoint.layout import planned_endpoints
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts import owned_objects
-from topologies.hosts.container import create_container
+from topologies.hosts.container import ContainerDescription, create_container
 from topologies.hosts.copy_to_volume import archive
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_description import node_description
@@ -94,14 +96,15 @@ def throwaway_stack(
 def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> ThrowawayStack:
     """Primaries start first: those of a cluster refuse writes for two seconds, and everything else fits into that time."""
     secrets = _new_secrets(plan)
-    containers = [leased(node_description(plan, node)) for node in plan.nodes]
+    endpoints = [endpoint_description(plan, entry) for entry in planned_endpoints(plan)]
+    containers = [leased(found) for found in (*(node_description(plan, node) for node in plan.nodes), *endpoints)]
     volumes = {plan.config_volume: plan.labels} | {node.volume: node.labels for node in plan.nodes}
     first = [container for container in containers if container.name in {node.container for node in plan.primaries}]
 
     _finish(pool.submit(client.api.create_volume, name, labels=dict(labels)) for name, labels in volumes.items())
     files = pool.submit(_write_files, client, plan, secrets)
 
-    def start(container: Any) -> None:
+    def start(container: ContainerDescription) -> None:
         created = create_container(client, container)
         files.result()
         created.start()
