@@ -12,6 +12,8 @@ import pytest
 from tests import parts
 from tests.turns import take_turn
 
+pytest_plugins = ["topologies.testing.pytest_plugin"]
+
 TESTS = Path(__file__).resolve().parent
 LIVE = (TESTS / "smoke", TESTS / "live", TESTS / "drills")
 STACK_NOTES = "t-*.note.json"

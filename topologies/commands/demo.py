@@ -1,0 +1,35 @@
+"""Crashes a primary of a sandbox under load, and shows what that cost. It needs only Docker, and leaves only the report."""
+
+from pathlib import Path
+from typing import Annotated, Literal
+
+import typer
+
+from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands.drill import REPORTS, new_seed, show_journal, summary_of
+from topologies.drills.definition import find
+from topologies.drills.run_drills import run_unlocked
+from topologies.drills.runner import DrillRequest, create_folder
+from topologies.errors import ExitCode
+from topologies.testing.start import sandbox
+
+
+def main(
+    topology: Annotated[Literal["cluster", "sentinel"], typer.Option(help="What to break.")] = "cluster",
+    report: Annotated[Path, typer.Option(metavar="DIR", help="Where the report goes.")] = REPORTS / "demo",
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Start a sandbox, crash a primary while clients write, and report what was lost and for how long writes were refused."""
+    console = make_console(stderr=True)
+    create_folder(report)
+    console.print(f"starting a {topology} in Docker")
+    with sandbox(topology) as stack:
+        console.print(f"{stack.name} is ready: {len(stack.access.inventory.nodes)} nodes")
+        request = DrillRequest(find("crash-primary"), report, seed=new_seed(), check_roles=False)
+        journal = run_unlocked(stack.access, request, console.print)
+    if as_json:
+        print_json(summary_of(journal, report))
+    else:
+        show_journal(journal, report)
+        console.print("the sandbox is removed; for a stack of your own: redis-topologies init shop")
+    return journal.exit_code

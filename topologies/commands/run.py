@@ -1,0 +1,138 @@
+"""Runs a command, such as a test suite in any language, against a sandbox."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from topologies.commands._command import make_console
+from topologies.commands.plan import overrides_of
+from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
+from topologies.spec.overrides import apply_overrides
+from topologies.spec.yaml_reader import YamlDocument
+from topologies.testing.start import sandbox
+from topologies.waiting import Wait
+
+if TYPE_CHECKING:
+    from topologies.testing.running import Sandbox
+
+FAULTS: dict[str, Callable[["Sandbox"], str]] = {
+    "crash-primary": lambda stack: stack.crash("primary"),
+    "crash-replica": lambda stack: stack.crash("replica"),
+    "hang-primary": lambda stack: stack.hang("primary"),
+    "isolate-primary": lambda stack: stack.isolate("primary"),
+    "restart-primary": lambda stack: stack.restart("primary"),
+    "switchover": lambda stack: stack.switchover(),
+    "reshard": lambda stack: stack.reshard(),
+    "slow-link": lambda stack: stack.slow_link("primary"),
+}
+FIRST_USE_SECONDS = 5.0
+WARM_UP_SECONDS = 0.5
+HOLD_SECONDS = 3.0
+STOP_SECONDS = 10.0
+CANNOT_EXECUTE, NOT_FOUND, BY_SIGNAL = 126, 127, 128
+"""Exit codes, as shells have them."""
+
+
+def main(
+    spec: Annotated[str, typer.Argument(metavar="SPEC", help="A spec file, or standalone, replication, sentinel or cluster.")],
+    command: Annotated[list[str], typer.Argument(metavar="-- COMMAND...", help="What to run.")],
+    fault: Annotated[str | None, typer.Option(metavar="NAME", help=f"While the command runs: {', '.join(FAULTS)}.")] = None,
+    after: Annotated[
+        float | None,
+        typer.Option(min=0, metavar="SECONDS", help="When the fault comes; default: once the command uses Redis, within 5 s."),
+    ] = None,
+    settings: Annotated[
+        list[str] | None, typer.Option("--set", metavar="PATH=VALUE", help="Override one field of the spec. Repeatable.")
+    ] = None,
+) -> int:
+    """Start a sandbox, run a command with REDIS_URL and related variables, and remove the sandbox.
+
+    The exit code is that of the command, or 20 if it succeeded before the fault could happen.
+    """
+    if fault is not None and fault not in FAULTS:
+        raise UsageError(f"there is no fault {fault!r}; use {', '.join(FAULTS)}")
+    if after is not None and fault is None:
+        raise UsageError("--after says when the fault comes; add for example --fault crash-primary")
+    if shutil.which(command[0]) is None:
+        _say(f"there is no program {command[0]!r}; for a shell line, write -- sh -c '…'")
+        return NOT_FOUND
+    with sandbox(spec, **_fields(settings or [])) as stack:
+        _require_fit(fault, stack)
+        _say(f"{stack.name} is ready: {stack.topology}")
+        try:
+            process = subprocess.Popen(command, env={**os.environ, **stack.env})
+        except OSError as error:
+            _say(f"{command[0]} cannot be run: {error.strerror}")
+            return CANNOT_EXECUTE
+        try:
+            is_tested = fault is None or _break(stack, fault, after, process)
+            code = process.wait()
+        finally:
+            _stop(process)
+    if code == ExitCode.OK and not is_tested:
+        raise Undetermined(f"the command ended before {fault} took effect, so it proves nothing; let it run longer")
+    return code if code >= 0 else BY_SIGNAL - code
+
+
+def _fields(settings: list[str]) -> dict[str, Any]:
+    document = YamlDocument({})
+    apply_overrides(document, overrides_of(settings))
+    if document.problems:
+        raise InvalidInput("--set is not valid:", tuple(map(str, document.problems)))
+    return dict(document.data)
+
+
+def _require_fit(fault: str | None, stack: "Sandbox") -> None:
+    if fault == "reshard" and stack.topology != "cluster":
+        raise UsageError(f"reshard is for a cluster, and this is {stack.topology}")
+    if fault in ("crash-replica", "switchover") and not stack.access.inventory.replicas:
+        raise UsageError(f"{fault} needs a replica, and this {stack.topology} has none")
+
+
+def _break(stack: "Sandbox", fault: str, after: float | None, process: subprocess.Popen[bytes]) -> bool:
+    """Inject the fault and heal it. Returns whether the command was running when it came."""
+    if after is None:
+        _wait_for_first_use(stack, process)
+    if _has_ended(process, WARM_UP_SECONDS if after is None else after):
+        return False
+    _say(f"{fault}: {FAULTS[fault](stack)}")
+    if not _has_ended(process, HOLD_SECONDS):
+        stack.wait_until_healthy()
+        _say("healed")
+    return True
+
+
+def _wait_for_first_use(stack: "Sandbox", process: subprocess.Popen[bytes]) -> None:
+    from topologies.testing.first_use import is_in_use  # noqa: PLC0415 - loads the Redis client
+
+    wait = Wait("the command to use Redis", FIRST_USE_SECONDS)
+    while process.poll() is None and not is_in_use(stack.access):
+        if not wait.pause():
+            _say(f"the command has not used Redis within {FIRST_USE_SECONDS:g} s; if it starts slowly, add --after SECONDS")
+            return
+
+
+def _has_ended(process: subprocess.Popen[bytes], seconds: float) -> bool:
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(seconds)
+    return process.returncode is not None
+
+
+def _stop(process: subprocess.Popen[bytes]) -> None:
+    """End a command that still runs. Ctrl-C in a terminal has reached it already, so it gets a moment first."""
+    try:
+        if not _has_ended(process, WARM_UP_SECONDS):
+            process.terminate()
+            _has_ended(process, STOP_SECONDS)
+    finally:
+        process.kill()
+        process.wait()
+
+
+def _say(text: str) -> None:
+    make_console(stderr=True).print(f"redis-topologies: {text}", soft_wrap=True)

@@ -1,0 +1,180 @@
+"""The faults that are in force in a sandbox. They are those of the drills, without load and without a schedule."""
+
+import logging
+import random
+import re
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from redis.crc import key_slot
+
+from topologies.converge.actions import Action, act
+from topologies.converge.hand_back import hand_back
+from topologies.converge.replication import watched_primary
+from topologies.drills import steady_state
+from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.network import Partition, SlowLink
+from topologies.drills.faults.planned_change import Reshard
+from topologies.drills.faults.process import Hang, KillAndKeepDown
+from topologies.drills.faults.rolling_restart import RollingRestart
+from topologies.drills.faults.targets import Roles, choose_targets
+from topologies.errors import UsageError
+from topologies.health.observation import Observation, observe
+from topologies.servers.node_connections import Fleet
+from topologies.servers.timeouts import Timeouts
+from topologies.stack.inventory import Access, NodeEntry
+from topologies.switchover import switchover
+from topologies.testing.failover import failover_problem, why_no_failover
+from topologies.waiting import wait_until
+
+Key = str | bytes | None
+Targets = Sequence[NodeEntry]
+
+POLL_SECONDS = 0.02
+PROBE = ("ECHO", "x" * 8192)
+"""More than a slow link lets through at once."""
+PROBE_TIMEOUTS = Timeouts(connect_seconds=0.1, command_seconds=0.1)
+
+log = logging.getLogger(__name__)
+
+
+class ActiveFaults:
+    def __init__(self, access: Access) -> None:
+        self._access = access
+        self._containers = StackContainers(access.inventory)
+        self._faults: list[Fault] = []
+        self._away: set[str] = set()
+        """Nodes that are crashed, hung or isolated."""
+        self._roles = Roles(access.inventory, {})
+        """As they were last seen. A shard without a primary that answers keeps the one that it had."""
+        self._slots: dict[int, Sequence[tuple[int, int]]] = {}
+
+    def choose(self, target: str, key: Key) -> tuple[NodeEntry, ...]:
+        """The nodes that a target means now. Raises UsageError if there are none, or a fault has taken one away."""
+        shard = self._shard_of(key)
+        inventory = self._roles.inventory
+        if re.fullmatch(r"(node|sentinel)(-\d+)+", target):
+            nodes: tuple[NodeEntry, ...] = (inventory.node(target),)
+        elif target == "replica":
+            nodes = tuple(node for node in self._roles.in_shard(target, shard) if node.name not in self._away)[:1]
+        else:
+            words = f"primary of shard {shard}" if target == "primary" else target
+            nodes = choose_targets(words, self._roles, random.Random(0))  # noqa: S311 - every run makes the same choice
+        if not nodes:
+            raise UsageError(f"{inventory.stack} has no replica that runs")
+        if away := [node.name for node in nodes if node.name in self._away]:
+            raise UsageError(f"{', '.join(away)} has a fault already; call wait_for_failover() or heal() first")
+        return nodes
+
+    def crash(self, targets: Targets) -> str:
+        return self._take_away(KillAndKeepDown(self._containers, targets))
+
+    def hang(self, targets: Targets) -> str:
+        return self._take_away(Hang(self._containers, targets))
+
+    def isolate(self, targets: Targets) -> str:
+        fault = Partition(self._containers, targets, [self._access.inventory.network.subnet])
+        return self._take_away(fault, partial(self._probe, targets))
+
+    def slow_link(self, targets: Targets, kilobits: int) -> str:
+        if not isinstance(kilobits, int) or kilobits < 8:
+            raise UsageError(f"kilobits is {kilobits!r}; use a whole number, 8 or more")
+        return self._inject(SlowLink(self._containers, targets, kilobits), partial(self._probe, targets))
+
+    def restart(self, target: str, key: Key) -> str:
+        if self._away:
+            raise UsageError("a restart ends when all nodes are healthy; call wait_until_healthy() first")
+        targets, problem = self.choose(target, key), partial(steady_state.find_problem, self._access)
+        return self._inject(RollingRestart(self._containers, targets, tuple(self._roles.primaries.values()), problem, log.info))
+
+    def switchover(self, key: Key) -> str:
+        shard = self._shard_of(key)
+        done = switchover(self._access, shard=shard, takeover=self._roles.primaries.get(shard) in self._away)
+        self._roles = Roles(self._roles.inventory, {**self._roles.primaries, shard: done.new})
+        return f"{done.new} is primary after {done.took_seconds:.3f} s"
+
+    def reshard(self, targets: Targets) -> str:
+        if self._access.inventory.topology != "cluster":
+            raise UsageError(f"only a cluster has slots, and this sandbox is {self._access.inventory.topology}")
+        return self._inject(Reshard(self._containers, targets, self._access, log.info))
+
+    def why_no_failover(self) -> str | None:
+        return why_no_failover(self._roles, self._away)
+
+    def wait_for_failover(self, seconds: float) -> None:
+        if reason := self.why_no_failover():
+            raise UsageError(f"there will be no failover: {reason}")
+        wait_until("a failover", lambda: failover_problem(self._access, self._away), seconds, POLL_SECONDS)
+
+    def heal(self, hurry: bool = False) -> None:
+        """Undo all faults, the last one first. With `hurry`, a replaced primary is demoted before the sentinels would do it."""
+        inventory = self._access.inventory
+        is_manual = inventory.topology == "replication"
+        if is_manual and self._roles.primaries.get(1) in self._away and self._primary_needs_takeover():
+            self.switchover(None)
+        returning = set(self._away)
+        while self._faults:
+            log.info("%s", self._faults[-1].heal())
+            self._faults.pop()
+        self._away.clear()
+        if returning and (is_manual or (hurry and inventory.sentinels)):
+            self._demote(returning, observe(self._access))
+
+    def wait_until_healthy(self, seconds: float) -> None:
+        wait_until("a healthy stack", partial(steady_state.find_problem, self._access), seconds, POLL_SECONDS)
+        if published := self._access.inventory.published_primary:  # the URL leads to this node
+            hand_back(self._access, published, log.info)
+
+    def _take_away(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
+        self._away.update(fault.names)
+        return self._inject(fault, provoke)
+
+    def _inject(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
+        self._faults.append(fault)
+        fault.prepare()
+        done = fault.inject()
+        provoke()
+        return f"{done}: {fault.evidence()}"
+
+    def _probe(self, targets: Targets) -> None:
+        """Faults of the network are proven by packets, and an idle node sends few. The probe is expected to time out."""
+        with Fleet(self._access, targets, timeouts=PROBE_TIMEOUTS) as fleet:
+            fleet.each(lambda link: link.ask(*PROBE))
+
+    def _shard_of(self, key: Key) -> int:
+        """Look who is primary, and return the shard that holds a key; without a key, the first one that has slots."""
+        observation = observe(self._access)
+        inventory = steady_state.with_live_shards(self._access, observation).inventory
+        found = steady_state.current_roles(observation, inventory).primaries
+        self._roles = Roles(inventory, {**self._roles.primaries, **found})
+        self._slots = {
+            **{shard: slots for shard, slots in self._slots.items() if shard not in found},
+            **steady_state.current_slots(observation, inventory),
+        }
+        if key is None or not self._slots:
+            return min(self._slots, default=1)
+        slot = key_slot(key.encode() if isinstance(key, str) else key)
+        for shard, ranges in self._slots.items():
+            if any(first <= slot <= last for first, last in ranges):
+                return shard
+        raise UsageError(f"no node serves the key {key!r} at the moment; call wait_until_healthy() first")
+
+    def _primary_needs_takeover(self) -> bool:
+        """Without an append-only file, a crashed primary does not start while a replica still has its data."""
+        inventory = self._access.inventory
+        crashed = {name for fault in self._faults if isinstance(fault, KillAndKeepDown) for name in fault.names}
+        has_successor = any(node.name not in self._away for node in inventory.data_nodes)
+        return self._roles.primaries[1] in crashed and has_successor and inventory.parameters["data"]["appendonly"] == "no"
+
+    def _demote(self, returning: set[str], observation: Observation) -> None:
+        """Let returning primaries follow the node that has replaced them."""
+        inventory = self._access.inventory
+        name = watched_primary(observation, inventory) if inventory.sentinels else self._roles.primaries.get(1)
+        if name is None or name in returning:
+            return
+        commands = (("REPLICAOF", inventory.node(name).address, inventory.node(name).port), ("CONFIG", "REWRITE"))
+        stale = [Action(other, commands, None) for other in returning if observation.of(other).is_primary]
+        with Fleet(self._access) as fleet:
+            for refusal in act(fleet, stale, self._access.credentials):
+                log.warning("%s", refusal)

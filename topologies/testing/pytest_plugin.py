@@ -1,0 +1,91 @@
+"""The fixture and marker `redis_sandbox`.
+
+pytest imports this module at every start, so it imports nothing but pytest until a test uses the fixture.
+"""
+
+from collections.abc import Generator, Iterator
+from itertools import product
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    from topologies.testing.pool import SandboxPool
+    from topologies.testing.running import Sandbox
+
+NAME = "redis_sandbox"
+AXES = ("topology", "engine", "tls")
+"""Arguments of the marker that may be lists. The test then runs once for each combination."""
+SKIP = "redis_skip_without_docker"
+KEEP = "redis_sandboxes_kept"
+LOG_LINES = 40
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    text = "skip tests that need redis_sandbox when Docker is not available, instead of failing them"
+    parser.getgroup("redis-topologies").addoption("--redis-skip-without-docker", action="store_true", dest=SKIP, help=text)
+    parser.addini(SKIP, text, type="bool", default=False)
+    parser.addini(KEEP, "how many different sandboxes each pytest process keeps running for later tests", default="4")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers",
+        f"{NAME}(file=None, **fields): the spec of the fixture {NAME}; a list as {', '.join(AXES)} runs the test for each value",
+    )
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if NAME not in metafunc.fixturenames:
+        return
+    fields = _fields(metafunc.definition)
+    axes = {name: fields[name] for name in AXES if isinstance(fields.get(name), list | tuple)}
+    if axes:
+        cases = [dict(zip(axes, values, strict=True)) for values in product(*axes.values())]
+        metafunc.parametrize(NAME, cases, indirect=True, ids=lambda case: "-".join(map(str, case.values())))
+
+
+def _fields(node: pytest.Item) -> dict[str, Any]:
+    """The arguments of all markers; those of a test win over those of its class and module."""
+    fields: dict[str, Any] = {}
+    for marker in reversed(list(node.iter_markers(NAME))):
+        if len(marker.args) > 1:
+            pytest.fail(f"the marker {NAME} takes one spec file; for several topologies write topology=[…]", pytrace=False)
+        fields |= {**({"spec": marker.args[0]} if marker.args else {}), **marker.kwargs}
+    return fields
+
+
+@pytest.fixture(scope="session")
+def _redis_sandbox_pool(pytestconfig: pytest.Config) -> Iterator["SandboxPool"]:
+    """Each xdist worker is a session of its own, so workers never share a sandbox."""
+    from topologies.testing.pool import SandboxPool  # noqa: PLC0415
+
+    with SandboxPool(int(pytestconfig.getini(KEEP)), pytestconfig.rootpath) as pool:
+        yield pool
+
+
+@pytest.fixture
+def redis_sandbox(request: pytest.FixtureRequest, _redis_sandbox_pool: "SandboxPool") -> "Sandbox":
+    """An empty, healthy `topologies.testing.Sandbox`. The marker `redis_sandbox` chooses its spec; the default is standalone."""
+    from topologies.errors import ToolkitError  # noqa: PLC0415
+    from topologies.testing.start import DockerUnavailable  # noqa: PLC0415
+
+    case = getattr(request, "param", {})
+    try:
+        return _redis_sandbox_pool.take(_fields(request.node) | (case if isinstance(case, dict) else {"spec": case}))
+    except DockerUnavailable as error:
+        if request.config.getoption(SKIP) or request.config.getini(SKIP):
+            raise pytest.skip.Exception(str(error), _use_item_location=True) from None
+        problem = f"{error}. To skip such tests, add --redis-skip-without-docker"
+    except ToolkitError as error:
+        problem = str(error)
+    pytest.fail(problem, pytrace=False)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    stack = (getattr(item, "funcargs", None) or {}).get(NAME)
+    if report.failed and report.when == "call" and hasattr(stack, "logs"):  # a project may have its own fixture of this name
+        report.sections.append((f"Logs of {stack.name}", stack.logs(LOG_LINES)))
+    return report

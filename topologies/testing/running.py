@@ -1,0 +1,137 @@
+"""A running sandbox, as tests use it."""
+
+from collections.abc import Mapping
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlencode
+
+from topologies.health.observation import look
+from topologies.hosts.node_logs import NodeLogs
+from topologies.hosts.stack_engines import StackEngines
+from topologies.servers.application_client import application_client
+from topologies.servers.node_connections import Fleet
+from topologies.spec.user_names import APPLICATION_USER
+from topologies.stack.connection_variables import variables
+from topologies.stack.inventory import Access
+from topologies.throwaway.ready import flush
+from topologies.throwaway.stack import ThrowawayStack
+
+if TYPE_CHECKING:
+    from topologies.testing.faults import ActiveFaults
+
+WAIT_SECONDS = 60.0
+
+
+class Sandbox:
+    """A throwaway stack and its faults.
+
+    A fault returns when its effect is proven, with a sentence that says so, and lasts until `heal`, `wait_until_healthy` or
+    `reset`. Its `target` is the name of a node or words such as `primary`, `replica`, `primary of shard 2` or `majority of
+    sentinels`. In a cluster, `key` chooses the shard that holds this key; the default is the first shard.
+    """
+
+    def __init__(self, stack: ThrowawayStack, ca_file: Path | None) -> None:
+        self.name: str = stack.name
+        self.topology: str = stack.access.inventory.topology
+        self.access: Access = stack.access
+        self.connection: Mapping[str, Any] = stack.connection
+        """What `redis-topologies connection --json` prints for a real stack."""
+        self.ca_file = ca_file
+        """With TLS, the certificate with which clients verify the servers."""
+
+    def __repr__(self) -> str:
+        return (
+            f"<Sandbox {self.name}: {self.topology}, {self.access.inventory.engine.name} {self.access.inventory.engine.version}>"
+        )
+
+    @property
+    def url(self) -> str:
+        """The URL for redis-py. With TLS it names `ca_file`; `env["REDIS_URL"]` is the same without that."""
+        return self.env["REDIS_URL"] + (f"?{urlencode({'ssl_ca_certs': self.ca_file})}" if self.ca_file else "")
+
+    @property
+    def env(self) -> dict[str, str]:
+        """REDIS_URL and related variables, for a process on this machine."""
+        found = variables(self.connection, "host")
+        return found | {"REDIS_CA_FILE": str(self.ca_file)} if self.ca_file else found
+
+    def client(self, user: str = APPLICATION_USER, **options: Any) -> Any:
+        """A redis-py client for this topology, to arrange and check data. The user `admin` may send any command."""
+        return application_client(self.access, user, **options)
+
+    def primary(self, key: str | bytes | None = None) -> str:
+        """The name of the node that is primary now."""
+        return self._faults.choose("primary", key)[0].name
+
+    def logs(self, lines: int = 100) -> str:
+        """The last lines of each node's log, merged by time."""
+        inventory = self.access.inventory
+        found, problems = NodeLogs(StackEngines(inventory), inventory.nodes, lines).read()
+        unread = [f"{node}: {problem}" for node, problem in problems.items()]
+        return "\n".join([*(f"{line.node} | {line.text}" for line in found), *unread])
+
+    def crash(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
+        """Kill a node with SIGKILL, and keep it down."""
+        return self._faults.crash(self._faults.choose(target, key))
+
+    def hang(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
+        """Freeze a server: its connections stay open, and nothing is answered."""
+        return self._faults.hang(self._faults.choose(target, key))
+
+    def isolate(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
+        """Drop all packets between a node and everybody else, clients included."""
+        return self._faults.isolate(self._faults.choose(target, key))
+
+    def slow_link(self, target: str = "primary", *, key: str | bytes | None = None, kilobits: int = 256) -> str:
+        """Limit what a node sends to so many kilobits per second."""
+        return self._faults.slow_link(self._faults.choose(target, key), kilobits)
+
+    def restart(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
+        """Stop a node cleanly and start it, as for maintenance. A primary hands over first. Returns when all is healthy."""
+        return self._faults.restart(target, key)
+
+    def switchover(self, *, key: str | bytes | None = None) -> str:
+        """Make a replica the primary. If a fault has taken the primary away, this is a takeover."""
+        return self._faults.switchover(key)
+
+    def reshard(self, *, key: str | bytes | None = None) -> str:
+        """Move all slots of one shard to the others. Healing moves them back."""
+        return self._faults.reshard(self._faults.choose("primary", key))
+
+    def crash_primary(self, key: str | bytes | None = None) -> str:
+        return self.crash(key=key)
+
+    def hang_primary(self, key: str | bytes | None = None) -> str:
+        return self.hang(key=key)
+
+    def isolate_primary(self, key: str | bytes | None = None) -> str:
+        return self.isolate(key=key)
+
+    def wait_for_failover(self, seconds: float = WAIT_SECONDS) -> None:
+        """Wait until replicas have replaced the primaries that faults took away. The faults stay."""
+        self._faults.wait_for_failover(seconds)
+
+    def heal(self) -> None:
+        """Undo all faults at once, whether a failover has happened or not."""
+        self._faults.heal()
+
+    def wait_until_healthy(self, seconds: float = WAIT_SECONDS) -> None:
+        """Let a failover that is due happen, undo all faults, and wait until all nodes agree and are in sync."""
+        if self._faults.why_no_failover() is None:
+            self.wait_for_failover(seconds)
+        self.heal()
+        self._faults.wait_until_healthy(seconds)
+
+    def reset(self) -> None:
+        """Undo all faults, and delete all keys, functions and scripts. A node that was promoted stays primary."""
+        self._faults.heal(hurry=True)
+        self._faults.wait_until_healthy(WAIT_SECONDS)
+        with Fleet(self.access) as fleet:
+            flush(fleet, look(fleet, self.access.inventory), ("FUNCTION", "FLUSH"), ("SCRIPT", "FLUSH"))
+
+    @cached_property
+    def _faults(self) -> "ActiveFaults":
+        from topologies.testing.faults import ActiveFaults  # noqa: PLC0415 - slow, and many tests have no fault
+
+        return ActiveFaults(self.access)

@@ -1,0 +1,69 @@
+"""The spec of a sandbox: a production spec made small and fast, under the fields that the test names."""
+
+import re
+from collections.abc import Mapping
+from os import PathLike
+from pathlib import Path
+from typing import Any, get_args
+
+from topologies.byte_sizes import MIB
+from topologies.spec.fields.stack import TopologyName
+from topologies.spec.load import load_spec, read_text
+from topologies.spec.spellings import standard_spelling
+from topologies.spec.yaml_reader import read_yaml
+from topologies.throwaway.isolation import THIS_MACHINE
+
+SpecSource = str | PathLike[str] | None
+"""A spec file, or the name of a topology."""
+
+TOPOLOGIES: tuple[str, ...] = get_args(TopologyName)
+DETECTION_SECONDS = 2
+"""With less, a busy CI machine causes failovers that no test asked for."""
+FOR_TESTS: Mapping[str, Mapping[str, Any]] = {
+    "sentinel": {"sentinel": {"down_after_seconds": DETECTION_SECONDS, "failover_timeout_seconds": 2 * DETECTION_SECONDS}},
+    "cluster": {"cluster": {"node_timeout_seconds": DETECTION_SECONDS}, "network": {"announce": THIS_MACHINE}},
+}
+"""Short timeouts, and one URL that works on this machine through every failover."""
+LARGEST_MAXMEMORY = 256 * MIB
+SIZES = {"memory": ("maxmemory", "client_buffers", "pubsub_buffer"), "replication": ("backlog", "replica_buffer")}
+PRODUCTION_ONLY = ("shards", "limits", "objectives", "network", "endpoint")
+OF_ONE_TOPOLOGY = ("replicas", "replication", "restart", "sentinel", "cluster")
+_ENGINE_WITH_VERSION = re.compile(r"([A-Za-z]+)[-: ](\d[\d.]*)")
+
+
+def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Raises InvalidInput for a file that is not a valid spec. The result is checked when the stack is created."""
+    asked = standard_spelling(_with_engine_section(fields))
+    base = {"topology": source or "standalone"} if source in (None, *TOPOLOGIES) else _made_small(Path(source or ""))
+    topology = asked.get("topology", base["topology"])
+    if topology != base["topology"]:
+        base = _without(base, *OF_ONE_TOPOLOGY)
+    if "name" in asked.get("engine", {}):  # the file's version and image belong to its own engine
+        base["engine"] = _without(base.get("engine", {}), "version", "image", "user")
+    return _merged(_merged(base, FOR_TESTS.get(str(topology), {})), asked)
+
+
+def _with_engine_section(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Expand `engine="valkey-8.1"`."""
+    if isinstance(engine := fields.get("engine"), str) and (found := _ENGINE_WITH_VERSION.fullmatch(engine)):
+        return {**fields, "engine": {"name": found[1], "version": found[2]}}
+    return dict(fields)
+
+
+def _made_small(file: Path) -> dict[str, Any]:
+    spec = load_spec(file)
+    data = _without(standard_spelling(read_yaml(read_text(file), str(file)).data), *PRODUCTION_ONLY)
+    if spec.memory.maxmemory > LARGEST_MAXMEMORY:
+        data |= {section: _without(data[section], *sizes) for section, sizes in SIZES.items() if section in data}
+    if "max_lag_seconds" in data.get("replication", {}):  # an isolated primary must still stop before it is replaced
+        data["replication"]["max_lag_seconds"] = min(spec.replication.max_lag_seconds, DETECTION_SECONDS)
+    return data
+
+
+def _without(data: Mapping[str, Any], *names: str) -> dict[str, Any]:
+    return {name: value for name, value in data.items() if name not in names}
+
+
+def _merged(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, Any]:
+    sections = {name for name, value in new.items() if isinstance(value, Mapping) and isinstance(old.get(name), Mapping)}
+    return {**old, **new, **{name: _merged(old[name], new[name]) for name in sections}}

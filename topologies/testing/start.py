@@ -1,0 +1,66 @@
+"""Starts a sandbox. It imports little, so that the containers start early."""
+
+import logging
+import tempfile
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from topologies.errors import CheckFailed, Unreachable
+from topologies.hosts.docker_client import docker_client
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.testing.specs import SpecSource, sandbox_spec
+from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
+from topologies.throwaway.stack import throwaway_stack
+
+if TYPE_CHECKING:
+    from topologies.testing.running import Sandbox
+
+log = logging.getLogger(__name__)
+
+
+class DockerUnavailable(Unreachable):
+    """No Docker engine can be used, so there can be no sandbox."""
+
+
+@contextmanager
+def sandbox(spec: SpecSource = None, /, **fields: Any) -> Iterator["Sandbox"]:
+    """A stack that is ready for writes and faults, and is removed when the `with` block ends.
+
+    `spec` is a spec file, which is made small and fast, or the name of a topology. `fields` are fields of a spec, and win over
+    it: `topology="cluster"`, `engine="valkey-8.1"`, `tls="required"`, `memory={"maxmemory": "32mb"}`.
+
+    Raises DockerUnavailable, InvalidInput for the spec, and other ToolkitErrors if the stack does not become ready.
+    """
+    data = sandbox_spec(fields.pop("spec", spec), fields)
+    _remove_abandoned()
+    with throwaway_stack(data) as stack:
+        from topologies.testing.running import Sandbox  # noqa: PLC0415 - loads the Redis client
+
+        ca_file = _ca_file(stack.name) if stack.access.inventory.ca else None
+        try:
+            if ca_file:
+                with ca_file.open("x", encoding="ascii") as file:
+                    file.write(stack.access.inventory.ca)
+            yield Sandbox(stack, ca_file)
+        finally:
+            _ca_file(stack.name).unlink(missing_ok=True)
+
+
+def _ca_file(name: str) -> Path:
+    return Path(tempfile.gettempdir()) / f"redis-{name}-ca.crt"
+
+
+def _remove_abandoned() -> None:
+    try:
+        client = docker_client(LOCAL_HOST)
+    except Unreachable as error:
+        raise DockerUnavailable(f"a sandbox needs Docker, but {error}") from None
+    with closing(client):
+        for name in abandoned_sandboxes(client):
+            try:
+                remove_sandbox(client, name)
+                _ca_file(name).unlink(missing_ok=True)
+            except (CheckFailed, OSError) as error:  # not in this sandbox's way
+                log.warning("%s was left by a process that was killed: %s", name, error)
