@@ -2,20 +2,23 @@
 
 import secrets
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
 from typing import Any
 
 import redis
 
-from topologies.backup.job.run_job import StackBackups, run_job
+from topologies.backup.job.protocol import ImportKey, Record, Show
+from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
+from topologies.backup.stack_backups import StackBackups
 from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
 from topologies.monitoring.operations import noted
+from topologies.progress import Report
 from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
@@ -30,8 +33,6 @@ ANY_STACK = "any"
 """Whose key it is, only the opened key tells."""
 KEYS_TO_TRY = 200
 
-Report = Callable[[dict[str, Any]], None]
-
 
 @contextmanager
 def opened_with_key(key: str, passphrase: str) -> Iterator[StackBackups]:
@@ -44,8 +45,8 @@ def opened_with_key(key: str, passphrase: str) -> Iterator[StackBackups]:
     client.volumes.create(volume, labels=owned_objects.labels(KEY_PURPOSE, ANY_STACK))
     try:
         without_repository = StackBackups(ANY_STACK, BackupSettings(), home=volume, uses_repository=False)
-        content = run_job(without_repository, "import", key=key, passphrase=passphrase, replace=False)
-        yield StackBackups(content["stack"], BackupSettings(repository=content["repository"], ca=content["ca"]), home=volume)
+        origin = run_job(without_repository, ImportKey(key, passphrase))
+        yield StackBackups(origin.stack, BackupSettings(repository=origin.repository, ca=origin.ca), home=volume)
     finally:
         owned_objects.remove_own(client, KEY_PURPOSE, ANY_STACK)
 
@@ -56,10 +57,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     The temporary stack is made from `spec`, as an inventory has it, or from the one in the backup. Raises CheckFailed when the
     restore fails, or takes longer than `backup.objectives.rto_seconds`, Busy while another rehearsal of the stack runs.
     """
-    manifest = Manifest.model_validate(run_job(backups, "show", backup=backup))
-
-    def say(text: str) -> None:
-        report({"event": "phase", "text": text})
+    manifest = run_job(backups, Show(backup))
 
     copied = without_other_topologies({**(spec or manifest.spec), "objectives": {}})
     began = time.monotonic()
@@ -67,12 +65,12 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
         with (
             locks_of(backups.access or backups.stack).hold(PURPOSE),
             noted(backups.access.inventory, "rehearsal") if backups.access else nullcontext(),
-            throwaway_stack(copied, PURPOSE, backups.stack, say) as temporary,
+            throwaway_stack(copied, PURPOSE, backups.stack, report) as temporary,
         ):
             up_seconds = time.monotonic() - began
             if manifest.digest is None:
                 verify_digest(backups, temporary.access.inventory, manifest, report)
-                manifest = Manifest.model_validate(run_job(backups, "show", backup=manifest.id))  # with the digest of each shard
+                manifest = run_job(backups, Show(manifest.id))  # with the digest of each shard
             done = restore_by_files(backups, temporary.access, manifest, False, report)
             if done.unproven:
                 raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
@@ -84,9 +82,9 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     except Busy:  # another one is at work, which proves nothing about this backup
         raise
     except ToolkitError as error:
-        run_job(backups, "record", kind="rehearsal", backup=manifest.id, state="failed", content={"reason": str(error)})
+        run_job(backups, Record(manifest.id, "rehearsal", "failed", {"reason": str(error)}))
         raise CheckFailed(f"the rehearsal of backup {manifest.id} failed: {error}") from None
-    run_job(backups, "record", kind="rehearsal", backup=manifest.id, state="passed", content=outcome)
+    run_job(backups, Record(manifest.id, "rehearsal", "passed", outcome))
     return outcome
 
 

@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from docker.errors import APIError, NotFound
 
-from topologies.backup.job.run_job import agent_container
+from topologies.backup.docker_objects import agent_container
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed

@@ -5,8 +5,7 @@ from pathlib import Path
 
 from docker.errors import DockerException
 
-from topologies.backup.job.job_context import HOME, LOCAL
-from topologies.backup.job.run_job import home_volume, repository_mount
+from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_mount
 from topologies.drills.faults import repository_damage_agent
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
