@@ -1,5 +1,6 @@
 """Golden files: what a pure function gives, kept as a readable file. `pytest tests/unit --update-golden` writes them anew."""
 
+import uuid
 from collections.abc import Callable
 from pathlib import Path
 
@@ -30,3 +31,11 @@ def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
         assert text == target.read_text(), f"differs from {target}; if that is meant: pytest tests/unit --update-golden"
 
     return compare
+
+
+@pytest.fixture(autouse=True)
+def own_state_folder(monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory) -> None:
+    """Locks, logs and the passphrase of a test never mix with those of the user's stacks."""
+    folder = tmp_path_factory.getbasetemp() / "states" / uuid.uuid4().hex
+    monkeypatch.setenv("XDG_STATE_HOME", str(folder))
+    monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)

@@ -9,6 +9,7 @@ from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
 from topologies.health.observation import NodeState, Observation
 from topologies.servers.replies import Replication
 from topologies.stack.inventory import Access, Credentials
+from topologies.stack.stack import Stack
 from topologies.switchover import Switch, Switched, decide, describe, info_moment
 
 
@@ -79,7 +80,7 @@ def test_a_new_primary_that_could_not_be_published_is_no_success(monkeypatch, ca
     def publish(*_):
         raise CheckFailed("an update is running")
 
-    monkeypatch.setattr(script, "load_access", lambda _stack: access_of("replication"))
+    monkeypatch.setattr(Stack, "access", lambda _stack: access_of("replication"))
     monkeypatch.setattr(script, "switchover", lambda *_, **__: Switched(1, "node-1", "node-3", 0.5))
     monkeypatch.setattr(script, "publish_primary", publish)
     assert exit_code(script.main, ["--stack", "shop"]) == ExitCode.MISSED
@@ -89,7 +90,7 @@ def test_a_new_primary_that_could_not_be_published_is_no_success(monkeypatch, ca
 def test_another_replica_than_the_named_one_is_no_success(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(script, "load_access", lambda _stack: access_of("sentinel"))
+    monkeypatch.setattr(Stack, "access", lambda _stack: access_of("sentinel"))
     monkeypatch.setattr(script, "observe", lambda _access: pytest.fail("sentinels have no URL to compare"))
     monkeypatch.setattr(script, "publish_primary", lambda *_: pytest.fail("sentinels have no URL to publish"))
     monkeypatch.setattr(script, "switchover", lambda *_, **__: Switched(1, "node-1", "node-3", 0.5))

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,7 +16,6 @@ from topologies.data.scratch_content import FilesOnVolume
 from topologies.data.stack_digest import StackDigest
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.spec.fields.backup import BackupSettings
-from topologies.stack import lock
 
 BACKUPS = StackBackups("shop", BackupSettings())
 BOUNDARIES = (1, 2)
@@ -35,10 +33,9 @@ def contents(_place: StackBackups, _made: Manifest, shards: Sequence[ShardRecord
 
 
 @pytest.fixture
-def jobs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> list[dict[str, Any]]:
+def jobs(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     """What was noted in the catalogue; every shard has one key, whose hash is the shard's number."""
     noted: list[dict[str, Any]] = []
-    monkeypatch.setattr(lock, "lock_folder", lambda: tmp_path)
     monkeypatch.setattr(digest_check, "run_job", lambda _backups, request: noted.append(vars(request)))
     monkeypatch.setattr(digest_check, "extracted", contents)
     read_as(monkeypatch, lambda shard, boundaries: digest(1, shard, boundaries))

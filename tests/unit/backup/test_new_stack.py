@@ -5,14 +5,15 @@ from typing import Any
 import pytest
 
 from tests.unit.backup.test_backup_parts import inventory, manifest, record
+from tests.unit.projects import checkout
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore import shard_count as module
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, InvalidInput, UsageError
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import Spec
-from topologies.stack import pulumi, stack_config
 
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "4mb"}}
 BACKUPS = StackBackups("shop", BackupSettings(repository="/srv/backups"))
@@ -56,12 +57,12 @@ def test_a_running_stack_has_to_have_so_many_shards() -> None:
         require_shards(inventory("standalone"), 5)
 
 
-def test_only_a_name_that_nothing_stands_behind_is_new(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pulumi, "exists", lambda name: name == "up")
-    monkeypatch.setattr(stack_config, "possible_stacks", lambda: ("planned",))
-    assert (is_new("up"), is_new("copy")) == (False, True)
+def test_only_a_name_that_nothing_stands_behind_is_new(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
+    monkeypatch.setattr(PulumiStack, "exists", lambda stack: stack.name == "up")
+    project = checkout(tmp_path, planned="topology: cluster")
+    assert (is_new(project, "up"), is_new(project, "copy")) == (False, True)
     with pytest.raises(UsageError, match="has a spec and is not up"):
-        is_new("planned")
+        is_new(project, "planned")
 
 
 def test_volumes_of_an_earlier_stack_are_not_adopted(monkeypatch: pytest.MonkeyPatch) -> None:

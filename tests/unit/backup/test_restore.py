@@ -31,7 +31,6 @@ from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.servers.capacity import Capacity
 from topologies.servers.replies import ClusterNode, data_memory_bytes
 from topologies.spec.fields.backup import BackupSettings
-from topologies.stack import lock as alone_module
 from topologies.stack.inventory import Access, Credentials
 
 WHOLE = tuple(record(number, CLUSTER_SLOTS[number - 1]) for number in (1, 2, 3))
@@ -279,7 +278,7 @@ def test_what_is_fetched_and_not_wanted_any_more_is_removed(volumes: Path, monke
 
 
 def test_what_applications_wrote_while_the_files_came_is_not_replaced_unless_it_was_given_up(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     killed: list[Any] = []
 
@@ -302,7 +301,6 @@ def test_what_applications_wrote_while_the_files_came_is_not_replaced_unless_it_
         info = dataclasses.replace(cast(Any, state.info), keys=keys)
         return Observation(shop.stack, shop.topology, 0.0, 0.0, (NodeState(state.name, info=info),))
 
-    monkeypatch.setattr(alone_module, "lock_folder", lambda: tmp_path / "stacks")
     monkeypatch.setattr(restore_module, "Containers", Containers)
     monkeypatch.setattr(restore_module, "start_nodes", lambda *_: holding(0))
     monkeypatch.setattr(restore_module, "_read_capacities", lambda *_: {state.name: ROOMY})

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.projects import checkout
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import ExportKey, ImportKey, Prune
 from topologies.backup.repository import maintenance
@@ -17,7 +18,7 @@ from topologies.backup.stack_backups import StackBackups
 from topologies.commands import backup as command
 from topologies.errors import InvalidInput, Unreachable
 from topologies.spec.fields.backup import BackupSettings
-from topologies.stack import stack_config
+from topologies.stack.stack import Stack
 
 PHRASE = "correct horse battery"
 SETTINGS = BackupSettings.model_validate({"retention": {"last": 1, "daily": 1, "weekly": 0, "monthly": 0}})
@@ -56,15 +57,12 @@ def test_a_stack_that_is_down_and_has_no_backup_yet_removes_none(tmp_path: Path,
     def down(_: str) -> None:
         raise Unreachable("stack shop is not up")
 
-    folder = tmp_path / stack_config.GENERATED
-    folder.mkdir()
-    (folder / stack_config.file_name("shop")).touch()
-    spec = tmp_path / "shop.yaml"
-    spec.write_text("{topology: standalone, backup: {retention: {last: 1, daily: 0, weekly: 0, monthly: 0}}}")
-    monkeypatch.setattr(command, "PROJECT_FOLDER", tmp_path)
-    monkeypatch.setattr(command, "load_access", down)
-    monkeypatch.setattr(stack_config, "settings", lambda _: {"spec": str(spec), "owner": "new"})
-    pruning = job(tmp_path, monkeypatch, command.backups_of("shop"))
+    stack = checkout(
+        tmp_path, shop="{topology: standalone, backup: {retention: {last: 1, daily: 0, weekly: 0, monthly: 0}}}"
+    ).stack("shop")
+    stack.config.create()
+    monkeypatch.setattr(Stack, "access", down)
+    pruning = job(tmp_path, monkeypatch, command.backups_of(stack))
     monkeypatch.setattr(pruning, "entries", lambda: [entry for entry in KNOWN if entry.owner == "theirs"])
     assert maintenance.prune(pruning, Prune(dry_run=False)) == []
 

@@ -79,7 +79,6 @@ def test_a_command_may_answer_with_a_code(answer: ExitCode | None, code: int) ->
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ([], "Missing option '--stack'; see x.py --help\n"),
         (["--stack", "a", "--nonsense"], "No such option: --nonsense; see x.py --help\n"),
         (
             ["--stack", "A b"],
@@ -116,7 +115,7 @@ def test_what_typer_refuses_ends_with_64_too(arguments: list[str], start: str, c
 
 def test_json_goes_to_standard_output_whole(capfd: pytest.CaptureFixture[str]) -> None:
     def command(stack: StackOption, json: JsonOption = False) -> None:
-        print_json({"stack": stack, "json": json, "long": "ü" * 300})
+        print_json({"stack": stack.name, "json": json, "long": "ü" * 300})
 
     assert exit_code(command, ["--stack", "shop", "--json"]) == ExitCode.OK
     assert json.loads(capfd.readouterr().out) == {"stack": "shop", "json": True, "long": "ü" * 300}

@@ -13,6 +13,7 @@ from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import connection
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, Credentials
+from topologies.stack.stack import Stack
 
 PASSWORDS = {"app": "secret", "admin": "other"}
 
@@ -22,8 +23,8 @@ def printed(monkeypatch, capsys):
     def run(topology, *options, code=ExitCode.OK, **fields):
         plan = make_plan(Spec.model_validate({"topology": topology, **fields}), "shop", addressing(7), "0123456789ab")
         access = Access(inventory=inventory_of(topology, **fields), credentials=Credentials.of(PASSWORDS))
-        monkeypatch.setattr(command, "load_connection", lambda _stack: connection(plan, PASSWORDS, "PEM"))
-        monkeypatch.setattr(command, "load_access", lambda _stack: access)
+        monkeypatch.setattr(Stack, "connection", lambda _stack: connection(plan, PASSWORDS, "PEM"))
+        monkeypatch.setattr(Stack, "access", lambda _stack: access)
         monkeypatch.setattr(command, "primary_name", lambda _access: "node-2")
         assert exit_code(command.main, ["--stack", "shop", *options]) == code
         return "".join(capsys.readouterr()).strip()

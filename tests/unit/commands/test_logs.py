@@ -9,6 +9,7 @@ from tests.unit.observations import inventory_of
 from topologies.commands import logs as command
 from topologies.commands._command import exit_code
 from topologies.errors import ExitCode
+from topologies.stack.stack import Stack
 
 INVENTORY = inventory_of("replication", replicas=1)
 FIRST, SECOND = (node.container for node in INVENTORY.nodes)
@@ -29,7 +30,7 @@ def containers(monkeypatch):
         return logs[container]
 
     engines = SimpleNamespace(of=lambda _node: SimpleNamespace(api=SimpleNamespace(logs=read)))
-    monkeypatch.setattr(command, "load_access", lambda _stack: SimpleNamespace(inventory=INVENTORY))
+    monkeypatch.setattr(Stack, "access", lambda _stack: SimpleNamespace(inventory=INVENTORY))
     monkeypatch.setattr(command, "StackEngines", lambda *_arguments: engines)
     return logs
 

@@ -14,7 +14,6 @@ from topologies.commands._command import exit_code
 from topologies.commands.main import COMMANDS, GROUPS, app, load
 from topologies.errors import ExitCode
 from topologies.paths import PROJECT_FOLDER
-from topologies.stack import program_state
 
 ONLY_IN_A_CHECKOUT = {"matrix"}
 
@@ -48,15 +47,6 @@ def test_a_shell_completes_commands_and_options(line: str, found: str) -> None:
     done = subprocess.run(command, env={**os.environ, **env}, capture_output=True, text=True, check=False)
     assert done.stderr == ""
     assert found in done.stdout.split() or not found
-
-
-@pytest.mark.parametrize("task", ["up", "down"])
-def test_a_program_is_brought_up_and_taken_down_as_a_whole(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], task: str
-) -> None:
-    monkeypatch.setenv(program_state.PROJECT, "/srv/shop")
-    assert exit_code(app, [task, "--stack", "cache"], PROGRAM) == ExitCode.USAGE
-    assert "leave --stack cache out" in capsys.readouterr().err
 
 
 def test_the_version_is_that_of_the_package(capsys: pytest.CaptureFixture[str]) -> None:

@@ -11,6 +11,7 @@ import pytest
 
 from topologies.commands import plan as script
 from topologies.commands._command import exit_code
+from topologies.commands._spec_file import name_of_file
 from topologies.errors import ExitCode
 from topologies.paths import PROJECT_FOLDER
 
@@ -126,7 +127,7 @@ def test_standard_input_is_read(monkeypatch: pytest.MonkeyPatch, capfd: pytest.C
     [("configs/cluster.yaml", "cluster"), ("x/My Shop.yml", "my-shop"), ("-", "preview"), ("___.yaml", "preview")],
 )
 def test_the_stack_is_called_like_the_file(file: str, stack: str) -> None:
-    assert script.stack_of(file) == stack
+    assert (name_of_file(file) or script.PREVIEW) == stack
 
 
 def test_it_runs_from_any_folder_and_without_docker(tmp_path: Path) -> None:

@@ -8,11 +8,13 @@ from pathlib import Path
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.errors import Unreachable
+from tests.unit.projects import checkout
+from topologies.errors import Busy, Unreachable
 from topologies.hosts import update_stack as module
 from topologies.hosts.update_stack import update_stack
 from topologies.stack import absent_hosts
-from topologies.stack.inventory import Inventory
+from topologies.stack.lock import UPDATE
+from topologies.stack.stack import Stack
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abcd", start=1)}
 PREFIX = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$pulumi:providers:docker"
@@ -39,13 +41,16 @@ if [ "$1" = stack ]; then echo '{json.dumps(STATE)}'; else echo "${absent_hosts.
     return noted
 
 
-def drained(name: str) -> Inventory:
-    return inventory_of("cluster", tls="required", hosts={**HOSTS, name: {**HOSTS[name], "drained": True}})
+def drained(name: str, folder: Path) -> Stack:
+    inventory = inventory_of("cluster", tls="required", hosts={**HOSTS, name: {**HOSTS[name], "drained": True}})
+    stack = checkout(folder).stack("shop")
+    stack.home.outputs = {"inventory": inventory.model_dump(), "credentials": {}}
+    return stack
 
 
 def test_a_drained_host_may_be_switched_off(monkeypatch: pytest.MonkeyPatch, calls: Path) -> None:
     monkeypatch.setattr(module, "clients_or_errors", silent)
-    update_stack(drained("c"))
+    update_stack(drained("c", calls.parent))
     assert calls.read_text().startswith("c: up ")
     assert f"--exclude {PREFIX}::host-c" in calls.read_text()
     assert "host-a" not in calls.read_text(), "nobody asks hosts with nodes here: the program does, and refuses"
@@ -54,6 +59,12 @@ def test_a_drained_host_may_be_switched_off(monkeypatch: pytest.MonkeyPatch, cal
 def test_nothing_is_left_out_while_all_hosts_answer(monkeypatch: pytest.MonkeyPatch, calls: Path) -> None:
     monkeypatch.setenv(absent_hosts.VARIABLE, "c")  # it was away in the last phase
     monkeypatch.setattr(module, "clients_or_errors", dict.fromkeys)
-    update_stack(drained("c"))
+    update_stack(drained("c", calls.parent))
     assert calls.read_text().startswith(": up ")
     assert "--exclude" not in calls.read_text()
+
+
+def test_one_update_at_a_time(monkeypatch: pytest.MonkeyPatch, calls: Path) -> None:
+    monkeypatch.setattr(module, "clients_or_errors", dict.fromkeys)
+    with drained("c", calls.parent).locks.hold(UPDATE), pytest.raises(Busy, match="another update of stack shop is running"):
+        update_stack(drained("c", calls.parent))

@@ -55,8 +55,7 @@ def kept(monkeypatch: pytest.MonkeyPatch) -> list[Record]:
     def follow(_: object) -> None:
         raise CheckFailed("a replica cannot follow the source: Unable to AUTH to MASTER")
 
-    for name in ("alone", "telling_what_stays_closed"):
-        monkeypatch.setattr(copy_and_follow, name, lambda *_: nullcontext())
+    monkeypatch.setattr(copy_and_follow, "telling_what_stays_closed", lambda *_: nullcontext())
     monkeypatch.setattr(copy_and_follow, "read_record", lambda _: Record(SOURCE))
     monkeypatch.setattr(copy_and_follow, "write_record", lambda _, record: written.append(record))
     monkeypatch.setattr(copy_and_follow, "find_relays", lambda *_: [SimpleNamespace(await_copy=follow)])

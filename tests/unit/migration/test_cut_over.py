@@ -66,7 +66,6 @@ def records(monkeypatch: pytest.MonkeyPatch) -> list[Record]:
     monkeypatch.setattr(cut_over, "present_source", lambda source, _: source)
     for name in ("require_limits", "require_same_time", "stack_as_source"):
         monkeypatch.setattr(cut_over, name, MagicMock())
-    monkeypatch.setattr(cut_over, "alone", always(None))
     monkeypatch.setattr(cut_over, "resumed", always(flows))
     monkeypatch.setattr(cut_over, "source_writes", source_writes)
     monkeypatch.setattr(cut_over, "read_record", lambda _: RECORD)
@@ -146,8 +145,7 @@ def returning(monkeypatch: pytest.MonkeyPatch) -> Return:
     def note(name: str) -> Callable[..., None]:
         return lambda *_: made.done.append(name)
 
-    for name in ("alone", "telling_what_stays_closed"):
-        monkeypatch.setattr(cut_over, name, lambda *_: nullcontext())
+    monkeypatch.setattr(cut_over, "telling_what_stays_closed", lambda *_: nullcontext())
     for name in ("start_relays", "stop_relays", "remove_relays", "stack_as_source", "prepared_record", "write_record"):
         monkeypatch.setattr(cut_over, name, MagicMock())
     for name in ("require_same_data", "require_same_time", "require_no_obstacle"):
@@ -214,7 +212,7 @@ def test_a_return_does_not_delete_what_only_the_source_holds(returning: Return) 
 def abandoned(returning: Return, monkeypatch: pytest.MonkeyPatch) -> Return:
     """The same, for `abandon`."""
     for name, value in {
-        "alone": lambda *_: nullcontext(), "read_record": returning.record, "observe": returning.look,
+        "read_record": returning.record, "observe": returning.look,
         "source_to_release": lambda *_: nullcontext(returning.server), "release_source": lambda _: None,
         "find_targets": lambda _: None, "empty": lambda *_: returning.done.append("emptied"),
         **dict.fromkeys(("give_up", "forget_everything"), lambda _: returning.done.append("forgotten")),

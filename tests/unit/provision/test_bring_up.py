@@ -2,12 +2,13 @@
 
 import pytest
 
-from topologies.provision import bring_up
+from tests.unit.projects import checkout
+from topologies.provision import update_hosts
 from topologies.provision.recovery import StackState
 from topologies.spec.fields.stack import Spec
 
 
-def test_a_forgotten_host_that_is_back_loses_its_old_containers_first(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_forgotten_host_that_is_back_loses_its_old_containers_first(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
     """Their names are those of new ones. Its data does not matter while it is drained."""
     hosts = {
         name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}", "drained": name == "c"}
@@ -15,10 +16,10 @@ def test_a_forgotten_host_that_is_back_loses_its_old_containers_first(monkeypatc
     }
     spec = Spec.model_validate({"topology": "cluster", "tls": "required", "hosts": hosts})
     done: list[str] = []
-    monkeypatch.setattr(bring_up, "docker_client", lambda address: address)
-    monkeypatch.setattr(bring_up, "remove_unknown", lambda engines, *_, **__: done.extend(engines))
-    monkeypatch.setattr(bring_up, "require_no_old_copies", lambda _, host, __: done.append(f"data on {host}"))
-    bring_up._clean_newcomers("shop", spec, StackState(engines={"a": "ssh://a", "b": "ssh://b"}))
+    monkeypatch.setattr(update_hosts, "docker_client", lambda address: address)
+    monkeypatch.setattr(update_hosts, "remove_unknown", lambda engines, *_, **__: done.extend(engines))
+    monkeypatch.setattr(update_hosts, "require_no_old_copies", lambda _, host, __: done.append(f"data on {host}"))
+    update_hosts.clean_newcomers(checkout(tmp_path).stack("shop"), spec, StackState(engines={"a": "ssh://a", "b": "ssh://b"}))
     assert done == ["ssh://c"]
-    bring_up._clean_newcomers("shop", spec, StackState(engines={"b": "ssh://b", "c": "ssh://c"}))
+    update_hosts.clean_newcomers(checkout(tmp_path).stack("shop"), spec, StackState(engines={"b": "ssh://b", "c": "ssh://c"}))
     assert done == ["ssh://c", "ssh://a", "data on a"]

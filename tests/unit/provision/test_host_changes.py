@@ -1,20 +1,21 @@
 """What Pulumi knows of a host that is lost for good leaves its state, and nothing mentions it any more."""
 
 import json
-from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.unit.observations import blank, formed, inventory_of, observed, primary, replica, silent
+from tests.unit.projects import checkout
 from topologies.errors import InvalidInput, Unreachable
 from topologies.health.observation import NodeState
 from topologies.provision import host_changes
 from topologies.provision.host_changes import without, without_copy
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
-from topologies.stack import absent_hosts, pulumi
+from topologies.stack import absent_hosts
 from topologies.stack.inventory import Inventory
 
 PREFIX = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$"
@@ -41,23 +42,16 @@ def test_the_state_forgets_a_host_and_keeps_the_others() -> None:
     assert first not in str(left)
 
 
-def test_the_machine_with_the_backup_agent_is_given_up_for_this_one(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_machine_with_the_backup_agent_is_given_up_for_this_one(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     resources = [made(CONTAINER, "node-1-1", "a"), made(CONTAINER, "backup-agent", "local")]
-    imported: list[str] = []
-
-    def query(arguments: Sequence[str], _stack: str) -> str:
-        if "import" in arguments:
-            imported.append(Path(arguments[-1]).read_text())
-        return json.dumps({"deployment": {"resources": resources}})
-
+    imported = []
     hosts = {name: {"docker": f"ssh://{name}", "address": "10.0.0.1"} for name in "ab"}
-    monkeypatch.setenv(absent_hosts.FORGOTTEN, "")
+    stack = checkout(tmp_path).stack("shop")
     monkeypatch.setattr(host_changes, "_spec", lambda _: Spec.model_validate({"topology": "cluster", "hosts": hosts}))
-    monkeypatch.setattr(host_changes, "alone", lambda *_: nullcontext())
-    monkeypatch.setattr(pulumi, "release_stale_locks", lambda _: None)
-    monkeypatch.setattr(pulumi, "query", query)
-    monkeypatch.setattr(host_changes, "bring_up", lambda _: 0 if absent_hosts.forgotten_hosts() == {"local"} else 1)
-    assert host_changes.forget("shop", "local") == 0
+    monkeypatch.setattr(stack.home, "export", lambda: {"deployment": {"resources": resources}})
+    monkeypatch.setattr(stack.home, "import_state", lambda state: imported.append(json.dumps(state)))
+    monkeypatch.setattr(host_changes, "bring_up", lambda _: 0 if absent_hosts.forgotten_hosts(stack.home) == {"local"} else 1)
+    assert host_changes.forget(stack, "local") == 0
     (state,) = imported
     assert "node-1-1" in state and "backup-agent" not in state
 
@@ -67,16 +61,16 @@ def test_the_machine_with_the_backup_agent_is_given_up_for_this_one(monkeypatch:
     [(2, None, InvalidInput, "which is drained"), (1, "c", Unreachable, "c does not. .*redis-topologies hosts forget c")],
 )
 def test_a_host_that_cannot_be_emptied_now_is_not_noted_as_drained(
-    monkeypatch: pytest.MonkeyPatch, replicas: int, silent: str | None, error: type[Exception], reason: str
+    monkeypatch: pytest.MonkeyPatch, replicas: int, silent: str | None, error: type[Exception], reason: str, tmp_path: Path
 ) -> None:
     """Every later `up` would fail."""
     hosts = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
     spec = Spec.model_validate({"topology": "cluster", "replicas": replicas, "tls": "required", "hosts": hosts})
     monkeypatch.setattr(host_changes, "_spec", lambda _: spec)
     monkeypatch.setattr(host_changes, "clients_or_errors", lambda _: {silent: Unreachable("timed out")} if silent else {})
-    monkeypatch.setattr(pulumi, "query", lambda *_: pytest.fail("the configuration was changed"))
+    monkeypatch.setattr(PulumiStack, "run", lambda *_: pytest.fail("the configuration was changed"))
     with pytest.raises(error, match=reason):
-        host_changes.drain("shop", "a")
+        host_changes.drain(checkout(tmp_path).stack("shop"), "a")
 
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}

@@ -8,7 +8,6 @@ from tests.unit.observations import inventory_of, observed, primary, replica, se
 from topologies.errors import CheckFailed
 from topologies.provision import old_copies as module
 from topologies.provision.old_copies import delete_old_copies, needed_copies, old_copies, require_no_old_copies
-from topologies.stack import pulumi
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 SHOP = inventory_of("cluster", tls="required", hosts=HOSTS)
@@ -50,13 +49,13 @@ def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatc
     deleted: list[str] = []
     said: list[str] = []
     engine = SimpleNamespace(api=SimpleNamespace(remove_volume=deleted.append))
-    monkeypatch.setattr(pulumi, "load_access", lambda _: SimpleNamespace(inventory=shop))
+    stack = SimpleNamespace(access=lambda: SimpleNamespace(inventory=shop))
     monkeypatch.setattr(module, "volumes_of", lambda *_: (node.volume,))
     monkeypatch.setattr(module, "observe", lambda _: observed(shop, {node.name: primary(node.name)}))
     with pytest.raises(CheckFailed, match=f"may be the only copy.*docker volume rm {node.volume}$"):
-        require_no_old_copies("shop", former, engine)
-    require_no_old_copies("shop", node.docker_host, engine)
-    delete_old_copies("shop", {former: engine}, frozenset(), said.append)
+        require_no_old_copies(stack, former, engine)
+    require_no_old_copies(stack, node.docker_host, engine)
+    delete_old_copies(stack, {former: engine}, frozenset(), said.append)
     assert deleted == [] and "which stays" in said.pop()
-    delete_old_copies("shop", {former: engine}, {(former, node.volume)}, said.append)
+    delete_old_copies(stack, {former: engine}, {(former, node.volume)}, said.append)
     assert deleted == [node.volume] and "with newer data" in said.pop()

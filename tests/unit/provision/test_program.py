@@ -14,6 +14,7 @@ from topologies.provision import program
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import absent_hosts
+from topologies.stack.spec_project import SpecStack
 
 
 class Planned(Exception):
@@ -29,7 +30,7 @@ def planned(monkeypatch: pytest.MonkeyPatch, stack: str, spec: Spec, *found: Eng
         raise Planned
 
     states = {state.docker_host: state for state in found}
-    monkeypatch.setattr(program, "read_spec", lambda *_: spec)
+    monkeypatch.setattr(SpecStack, "spec_by", lambda *_: spec)
     monkeypatch.setattr(program, "lasting_owner", lambda *_: nullcontext("0123456789ab"))
     monkeypatch.setattr(program, "clients_of", lambda hosts: {name: states[name] for name in hosts or [LOCAL_HOST]})
     monkeypatch.setattr(program, "read_state", lambda client, *_: client)

@@ -9,12 +9,18 @@ import docker
 import pytest
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.paths import PROJECT_FOLDER
 from topologies.provision import recovery
 from topologies.provision.recovery import StackObject, StackState, parse_state, unknown_objects
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import HostSpec, Spec
-from topologies.stack import pulumi
+from topologies.stack.spec_project import SpecProject, SpecStack
 
 URN = "urn:pulumi:cluster::redis-topologies::docker:index/container:Container::"
+
+
+def stack(name="shop"):
+    return SpecProject(PROJECT_FOLDER).stack(name)
 
 
 def test_a_stack_that_was_never_up_has_an_empty_state() -> None:
@@ -104,13 +110,12 @@ def test_a_backup_agent_on_another_machine_is_not_taken_for_gone(monkeypatch: py
         "inputs": {"stack": "shop", "agent_engine": {"id": "of the image", "machine": "one.example"}},
     }
     exported = {"deployment": {"resources": [credentials], "pending_operations": [{"type": "updating", "resource": credentials}]}}
-    monkeypatch.setattr(pulumi, "release_stale_locks", lambda _: None)
-    monkeypatch.setattr(recovery, "end_orphaned_plugins", lambda: None)
-    monkeypatch.setattr(pulumi, "export", lambda _: exported)
-    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: pytest.fail("Pulumi has read what exists here"))
+    monkeypatch.setattr(recovery, "end_orphaned_plugins", lambda _: None)
+    monkeypatch.setattr(PulumiStack, "export", lambda *_: exported)
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("Pulumi has read what exists here"))
     monkeypatch.setattr(recovery, "this_engine", lambda: {"id": "of the image", "machine": "two.example"}, raising=False)
     with pytest.raises(Unreachable, match=r"runs on the machine one\.example"):
-        recovery.recover("shop")
+        recovery.recover(stack())
 
 
 @pytest.mark.parametrize(
@@ -127,11 +132,10 @@ def test_while_nothing_runs_all_hosts_of_the_spec_may_have_data(
 ) -> None:
     """An `up` or `destroy` that is killed can leave the provider of the backup agent's engine alone."""
     spec = SimpleNamespace(hosts={"a": SimpleNamespace(docker="tcp://new-a"), "b": SimpleNamespace(docker="tcp://b")})
-    monkeypatch.setattr(recovery, "settings", lambda _: {})
-    monkeypatch.setattr(recovery, "read_spec", lambda *_: spec)
+    monkeypatch.setattr(SpecStack, "spec", lambda *_: spec)
     monkeypatch.setattr(recovery, "docker_client", lambda address: address)
     state = StackState(engines=engines, running={"id": "node-1"} if runs else {})
-    assert set(map(str, recovery.open_engines("shop", state))) == expected
+    assert set(map(str, recovery.open_engines(stack(), state))) == expected
 
 
 @pytest.mark.parametrize(("found", "is_refused"), [([], True), ([{"Id": "node"}], False)])
@@ -175,14 +179,13 @@ def test_nothing_is_removed_on_any_host_while_one_has_the_only_copy(
     other, network = replace(NODE, id="other", name="redis-a-node-2"), StackObject("network", "net", "redis-a")
     here, there = (SimpleNamespace(containers=SimpleNamespace(get=lambda id: id)) for _ in range(2))
     removed: list[str] = []
-    monkeypatch.setattr(recovery, "settings", lambda _: {})
-    monkeypatch.setattr(recovery, "read_spec", lambda *_: spec)
+    monkeypatch.setattr(SpecStack, "spec", lambda *_: spec)
     monkeypatch.setattr(recovery, "_objects_of", lambda client, *_: (other, network) if client is here else (NODE, network))
     monkeypatch.setattr(recovery, "_remove", lambda _, found: removed.append(found.name))
     monkeypatch.setattr(recovery, "loss_without_state", lambda id: "has keys in memory alone" if id == NODE.id else None)
     engines = cast(list[docker.DockerClient], [here, there])
     with nullcontext() if accepts_loss else pytest.raises(CheckFailed, match=": redis-a-node-1 has keys in memory alone"):
-        recovery.remove_unknown(engines, "a", StackState(), certain=is_certain, keeps_data=True)
+        recovery.remove_unknown(engines, stack("a"), StackState(), certain=is_certain, keeps_data=True)
     assert removed == ([NODE.name, other.name, network.name] if accepts_loss and is_certain else [])
 
 

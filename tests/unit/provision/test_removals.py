@@ -8,7 +8,6 @@ import pytest
 from tests.unit.observations import inventory_of
 from topologies.provision.removals import may_go_on, removals
 from topologies.spec.fields.stack import Spec
-from topologies.stack import pulumi
 
 DEPLOYED = inventory_of("sentinel", replicas=2, users={"reports": "+get"})
 
@@ -25,8 +24,8 @@ def test_nodes_and_users_that_the_spec_lacks_are_named():
     [(True, [], "y", True), (True, [], "", False), (True, ["--yes"], "n", True), (False, [], "n", True)],
 )
 def test_only_a_user_at_a_terminal_is_asked(is_terminal, options, answer, expected, monkeypatch):
-    monkeypatch.setattr(pulumi, "load_access", lambda _: SimpleNamespace(inventory=DEPLOYED))
+    stack = SimpleNamespace(access=lambda: SimpleNamespace(inventory=DEPLOYED))
     monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: is_terminal))
     monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
     monkeypatch.setattr("builtins.input", lambda _: answer)
-    assert may_go_on("shop", Spec(topology="standalone"), options) is expected
+    assert may_go_on(stack, Spec(topology="standalone"), options) is expected

@@ -12,17 +12,21 @@ import pytest
 from docker.errors import APIError
 
 from tests.unit.observations import inventory_of, observed, server
+from tests.unit.projects import program
 from topologies.errors import Busy, ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
+from topologies.paths import PROJECT_FOLDER
 from topologies.provision import bring_up, recovery
 from topologies.provision import take_down as module
 from topologies.provision.program_stacks import Created, created_in_state
 from topologies.provision.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
 from topologies.provision.take_down import NETWORK_TYPE, take_down
-from topologies.stack import kept, pulumi, stack_config
-from topologies.stack.lock import RESTORE, alone
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack import kept
+from topologies.stack.lock import RESTORE
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.spec_project import SpecProject, SpecStack
 
 
 class Engine:
@@ -79,13 +83,17 @@ class Containers:
         return self._engine._found(filters, {"Id": "c", "Names": ["/any-name"], "Labels": {}, "State": "running"})
 
 
+def cluster(name: str = "cluster") -> SpecStack:
+    return SpecProject(PROJECT_FOLDER).stack(name)
+
+
 @pytest.fixture
 def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
-    made = Engine(labels_of("cluster"))
+    made = Engine(labels_of(cluster()))
     made.containers = Containers(made)  # type: ignore[attr-defined]
     monkeypatch.setattr(recovery, "docker_client", lambda host: made if host == "local" else None)
-    monkeypatch.setattr(pulumi, "exists", lambda _: False)
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: False)
     monkeypatch.setattr(module, "require_complete_source", lambda _: None)
     monkeypatch.setattr(module, "take_over_settings", lambda *_: None)
     monkeypatch.setattr(kept, "keep", lambda _: None)
@@ -96,12 +104,12 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
 
 
 def test_a_stack_that_was_removed_from_the_backend_alone_leaves_nothing_running(engine: Engine) -> None:
-    assert take_down("cluster", "keep") == ExitCode.OK
+    assert take_down(cluster(), "keep") == ExitCode.OK
     assert engine.done == ["stop", "remove container", "remove network"]
 
 
 def test_volumes_go_only_when_the_data_is_given_up(engine: Engine) -> None:
-    assert take_down("cluster", "delete") == ExitCode.OK
+    assert take_down(cluster(), "delete") == ExitCode.OK
     assert engine.done[-1] == "remove volume"
     assert engine.given_up == {"cluster": engine.done}
 
@@ -112,27 +120,29 @@ def test_a_stack_with_the_only_complete_copy_is_not_taken_down(engine: Engine, m
 
     monkeypatch.setattr(module, "require_complete_source", refuse)
     with pytest.raises(UsageError, match="a return was interrupted"):
-        take_down("cluster", "delete")
+        take_down(cluster(), "delete")
     assert engine.done == []
 
 
-def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch, tmp_path: Any
+) -> None:
     engine.labels = labels_of("shop-ci-cache", "abc")
-    monkeypatch.setattr(pulumi, "state_of_program", dict)
+    monkeypatch.setattr(PulumiStack, "export", lambda _: {})
     record = kept.Kept(stack="shop-ci-cache", owner="abc", engines=("local",))  # it is down already
     monkeypatch.setattr(kept, "read_records", lambda _: [record])
-    monkeypatch.setattr(pulumi, "run_in_other_project", lambda _: ExitCode.OK)
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
     monkeypatch.setattr(module, "docker_client", lambda _: engine)
-    assert module.take_down_other_program("delete") == ExitCode.OK
+    assert module.take_down_program(program(tmp_path), "delete") == ExitCode.OK
     assert engine.given_up == {"shop-ci-cache": ["remove volume"]}
     assert engine.forgotten == ["shop-ci-cache"]
 
 
 def test_a_preview_deletes_no_kept_data(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pulumi, "exists", lambda _: True)
-    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: ExitCode.OK)
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
-    assert take_down("cluster", "delete", ["--preview-only"]) == ExitCode.OK
+    assert take_down(cluster(), "delete", ["--preview-only"]) == ExitCode.OK
     assert (engine.done, engine.forgotten) == ([], [])
 
 
@@ -146,9 +156,9 @@ def fail_to_destroy(engine: Engine, monkeypatch: pytest.MonkeyPatch, refusal: st
     monkeypatch.setattr(engine, "remove_network", refuse)
     monkeypatch.setattr(engine, "inspect_network", lambda _: {"Name": "net"}, raising=False)
     monkeypatch.setattr(engine, "containers", lambda **_: [])
-    monkeypatch.setattr(pulumi, "exists", lambda _: True)
-    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: ExitCode.BROKEN)
-    monkeypatch.setattr(pulumi, "export", lambda _: {"deployment": {"resources": resources}})
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.BROKEN)
+    monkeypatch.setattr(PulumiStack, "export", lambda _: {"deployment": {"resources": resources}})
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
 
 
@@ -156,7 +166,7 @@ def test_a_network_that_docker_has_miscounted_does_not_keep_a_stack_from_going_d
     engine: Engine, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fail_to_destroy(engine, monkeypatch, "network net id n has active endpoints", PROVIDER_TYPE)
-    assert take_down("cluster", "delete") == ExitCode.OK
+    assert take_down(cluster(), "delete") == ExitCode.OK
     assert engine.done == ["remove volume"]
     assert "a restart of the Docker engine frees it" in capsys.readouterr().out
 
@@ -167,26 +177,22 @@ def test_any_other_failure_of_pulumi_leaves_the_data_alone(
 ) -> None:
     fail_to_destroy(engine, monkeypatch, refusal, *left)
     with pytest.raises(ToolkitError, match="stack cluster is not down"):
-        take_down("cluster", "delete")
+        take_down(cluster(), "delete")
     assert engine.done == []
 
 
 def test_a_name_without_a_spec_is_a_mistake(engine: Engine) -> None:
     with pytest.raises(InvalidInput, match="there is no stack clutser"):
-        take_down("clutser", "delete")
+        take_down(cluster("clutser"), "delete")
     assert engine.done == []
 
 
-def test_nobody_starts_or_removes_nodes_while_a_restore_exchanges_their_files(
-    engine: Engine, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_nobody_starts_or_removes_nodes_while_a_restore_exchanges_their_files(engine: Engine) -> None:
     """`redis-topologies up` starts what is stopped: servers would load half of the files, and write to the others."""
-    monkeypatch.setattr(stack_config, "create", lambda _: False)
-    monkeypatch.setattr(bring_up, "_provide_images", lambda _: engine.done.append("images"))
-    with alone("cluster", RESTORE):
+    with cluster().locks.hold(RESTORE):
         for change in (bring_up.bring_up, partial(take_down, data="delete")):
             with pytest.raises(Busy, match="another restore of stack cluster is running"):
-                change("cluster")
+                change(cluster())
     assert engine.done == []
 
 
@@ -203,10 +209,10 @@ def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_ar
     monkeypatch.delenv("DOCKER_HOST", raising=False)
     monkeypatch.setenv("DOCKER_CERT_PATH", "/certificates")
     monkeypatch.setattr(recovery, "docker_client", connect)
-    monkeypatch.setattr(pulumi, "exists", lambda _: True)
-    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: ExitCode.OK)
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
-    assert take_down("cluster", "delete") == ExitCode.OK
+    assert take_down(cluster(), "delete") == ExitCode.OK
     assert used == ["/certificates"]
 
 
@@ -222,35 +228,35 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
         engine.done.append("destroy")
         return ExitCode.OK
 
-    monkeypatch.setattr(pulumi, "exists", lambda _: True)
-    monkeypatch.setattr(pulumi, "load_access", lambda _: SimpleNamespace(inventory=inventory))
-    monkeypatch.setattr(pulumi, "run_in_terminal", destroy)
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
+    monkeypatch.setattr(SpecStack, "access", lambda _: SimpleNamespace(inventory=inventory))
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", destroy)
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(module, "Fleet", nullcontext)
     monkeypatch.setattr(module, "look", lambda *_: seen)
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
     if accepts_loss:
-        assert take_down("cluster", "keep") == ExitCode.OK
+        assert take_down(cluster(), "keep") == ExitCode.OK
     else:
         with pytest.raises(UsageError, match=r"5 keys to disk .* --data delete\. Nothing was changed"):
-            take_down("cluster", "keep")
+            take_down(cluster(), "keep")
         assert engine.done == []
-        assert take_down("cluster", "delete") == ExitCode.OK
+        assert take_down(cluster(), "delete") == ExitCode.OK
     assert engine.done[0] == "destroy"
 
 
 def test_a_server_that_hangs_may_have_data_that_no_volume_has(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     inventory = inventory_of("standalone")
-    monkeypatch.setattr(pulumi, "exists", lambda _: True)
-    monkeypatch.setattr(pulumi, "load_access", lambda _: SimpleNamespace(inventory=inventory))
-    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
+    monkeypatch.setattr(SpecStack, "access", lambda _: SimpleNamespace(inventory=inventory))
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(module, "Fleet", nullcontext)
     monkeypatch.setattr(module, "look", lambda *_: observed(inventory, {}))
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
     monkeypatch.setattr(module, "may_hide_changes", lambda *_: True)
     with pytest.raises(UsageError, match="node-1 runs but does not answer"):
-        take_down("cluster", "keep")
+        take_down(cluster(), "keep")
     assert engine.done == []
 
 
@@ -269,13 +275,13 @@ def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
             archive.addfile(member, io.BytesIO(files[name].encode()))
         return SimpleNamespace(name=name, get_archive=lambda _: ([packed.getvalue()], None))
 
-    monkeypatch.setattr(pulumi, "exists", lambda _: True)
-    monkeypatch.setattr(pulumi, "load_access", lambda _: SimpleNamespace(inventory=inventory))
-    monkeypatch.setattr(pulumi, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
+    monkeypatch.setattr(PulumiStack, "exists", lambda _: True)
+    monkeypatch.setattr(SpecStack, "access", lambda _: SimpleNamespace(inventory=inventory))
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(node_containers.Containers, "labelled", lambda *_: map(made, files))
     with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* Run `up` again first"):
-        take_down("cluster", "keep")
+        take_down(cluster(), "keep")
     assert engine.done == []
 
 
@@ -294,7 +300,7 @@ def test_stacks_of_a_failed_update_are_found_with_their_hosts() -> None:
 
 
 def test_data_on_this_environments_engine_goes_when_another_stack_of_the_program_has_hosts(
-    engine: Engine, monkeypatch: pytest.MonkeyPatch
+    engine: Engine, monkeypatch: pytest.MonkeyPatch, tmp_path: Any
 ) -> None:
     """It stayed without a word, and the next `up` found it."""
     monkeypatch.setattr(module, "docker_client", lambda host: engine if host == "local" else EMPTY)
@@ -316,7 +322,9 @@ def test_data_on_this_environments_engine_goes_when_another_stack_of_the_program
         ),
     ]
     engine.labels = labels_of("cluster", "me")
-    monkeypatch.setattr(pulumi, "state_of_program", lambda: {"deployment": {"resources": resources}})
-    monkeypatch.setattr(pulumi, "run_in_other_project", lambda _: ExitCode.OK)
-    assert module.take_down_other_program("delete") == ExitCode.OK
+    monkeypatch.setattr(PulumiStack, "export", lambda _: {"deployment": {"resources": resources}})
+    monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: ExitCode.OK)
+    assert module.take_down_program(program(tmp_path), "delete") == ExitCode.OK
     assert engine.done == ["remove volume"]
+    with pytest.raises(UsageError, match="leave --stack far out"):
+        module.take_down_program(program(tmp_path), "delete", name="far")

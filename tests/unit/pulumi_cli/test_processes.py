@@ -12,19 +12,17 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.projects import home
 from topologies.errors import Busy, InvalidInput
-from topologies.pulumi_cli import processes
 from topologies.pulumi_cli.processes import (
     PluginProcess,
     answers,
     end_orphaned_plugins,
-    locks_of,
     parse_lock,
     parse_plugin,
     process_name,
 )
-from topologies.stack import pulumi
-from topologies.stack.pulumi import release_stale_locks
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import PROJECT
 
 PLUGIN = "pulumi-resource-trial"
@@ -33,7 +31,7 @@ PLUGIN = "pulumi-resource-trial"
 @pytest.fixture
 def project(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """A project folder of its own, so that only processes of the test can be ended."""
-    monkeypatch.setattr(processes, "PROJECT_FOLDER", tmp_path)
+    monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
@@ -90,7 +88,7 @@ def test_a_lock_held_by_a_running_pulumi_means_busy(backend: Path, tmp_path: Pat
         try:
             write_lock(backend, process.pid, socket.gethostname())
             with pytest.raises(Busy, match=f"process {process.pid}"):
-                release_stale_locks("shop")
+                home().release_stale_locks("shop")
         finally:
             process.kill()
     assert (backend / "one.json").exists()
@@ -99,24 +97,23 @@ def test_a_lock_held_by_a_running_pulumi_means_busy(backend: Path, tmp_path: Pat
 def test_a_lock_from_another_machine_means_busy_and_names_the_way_out(backend: Path) -> None:
     write_lock(backend, 1, "some-other-machine")
     with pytest.raises(Busy, match="pulumi cancel --stack shop"):
-        release_stale_locks("shop")
+        home().release_stale_locks("shop")
 
 
 def test_locks_of_other_stacks_do_not_count(backend: Path) -> None:
     write_lock(backend, 1, "some-other-machine")
-    assert len(locks_of("shop")) == 1
-    assert locks_of("shop-b") == ()
+    assert home("shop-b").require_no_update("shop-b") == ()
 
 
 def test_other_backends_keep_their_locks_to_themselves(backend: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write_lock(backend, 1, "some-other-machine")
     monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://states")
-    assert locks_of("shop") == ()
+    assert home().require_no_update("shop") == ()
 
 
 def test_a_plugin_without_its_engine_is_ended(project: Path, nobody: str, capsys: pytest.CaptureFixture[str]) -> None:
     with running_plugin(project, nobody) as plugin:
-        end_orphaned_plugins()
+        end_orphaned_plugins(Path.cwd())
     assert plugin.returncode == -signal.SIGTERM
     assert PLUGIN in capsys.readouterr().out
 
@@ -124,13 +121,13 @@ def test_a_plugin_without_its_engine_is_ended(project: Path, nobody: str, capsys
 def test_a_plugin_whose_engine_listens_is_left_alone_even_if_that_accepts_no_connection(project: Path) -> None:
     with socket.create_server(("127.0.0.1", 0), backlog=0) as engine, socket.create_connection(engine.getsockname()):
         with running_plugin(project, f"127.0.0.1:{engine.getsockname()[1]}") as plugin:
-            end_orphaned_plugins()
+            end_orphaned_plugins(Path.cwd())
         assert plugin.returncode == 0
 
 
 def test_a_plugin_whose_pulumi_lives_is_left_alone(project: Path, nobody: str) -> None:
     with running_plugin(project, nobody, [script(project / "pulumi", '"$@"; exit $?')]) as parent:
-        end_orphaned_plugins()
+        end_orphaned_plugins(Path.cwd())
     assert parent.returncode == 0
 
 
@@ -139,21 +136,21 @@ def test_a_plugin_in_another_network_namespace_is_left_alone(project: Path, nobo
     if not shutil.which("unshare") or subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
         pytest.skip("this machine allows no network namespace")
     with running_plugin(project, nobody, unshare) as plugin:
-        end_orphaned_plugins()
+        end_orphaned_plugins(Path.cwd())
     assert plugin.returncode == 0
 
 
 def test_a_plugin_of_another_project_is_left_alone(project: Path, nobody: str) -> None:
     (project / "other").mkdir()
     with running_plugin(project / "other", nobody) as plugin:
-        end_orphaned_plugins()
+        end_orphaned_plugins(Path.cwd())
     assert plugin.returncode == 0
 
 
 @pytest.mark.parametrize("engine", ["engine.invalid:39861", "127.0.0.1:port", "unix:/run/engine"])
 def test_a_plugin_whose_engine_cannot_be_looked_for_is_left_alone(project: Path, engine: str) -> None:
     with running_plugin(project, engine) as plugin:
-        end_orphaned_plugins()
+        end_orphaned_plugins(Path.cwd())
     assert plugin.returncode == 0
 
 
@@ -171,9 +168,9 @@ def test_a_damaged_lock_file_is_named_in_the_error(text: str) -> None:
 
 def test_a_lock_whose_process_number_went_to_another_program_is_stale(backend: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     commands: list[list[str]] = []
-    monkeypatch.setattr(pulumi, "query", lambda arguments, _stack: commands.append(arguments))
+    monkeypatch.setattr(PulumiStack, "run", lambda _self, *arguments: commands.append([*arguments]))
     write_lock(backend, os.getpid(), socket.gethostname())
-    release_stale_locks("shop")
+    home().release_stale_locks("shop")
     assert commands == [["cancel", "--yes"]]
 
 

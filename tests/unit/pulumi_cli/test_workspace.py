@@ -9,13 +9,12 @@ from typing import Any
 
 import pytest
 
+from tests.unit.projects import home
 from tests.waiting import wait_until
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
 from topologies.pulumi_cli.failures import NoStack, error_of
-from topologies.pulumi_cli.terminal import run_visibly
-from topologies.stack import pulumi
-from topologies.stack.lock import alone
-from topologies.stack.pulumi import changes, exit_code, query
+from topologies.pulumi_cli.pulumi_stack import changes_in
+from topologies.pulumi_cli.terminal import exit_code, run_visibly
 
 
 @pytest.mark.parametrize(
@@ -26,8 +25,8 @@ from topologies.stack.pulumi import changes, exit_code, query
             Unreachable,
             "made with another passphrase",
         ),
-        ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", Unreachable, "source env.sh"),
-        ("error: no stack named 'cluster' found", NoStack, "redis-topologies up --stack cluster"),
+        ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", Unreachable, "PULUMI_CONFIG_PASSPHRASE_FILE"),
+        ("error: no stack named 'cluster' found", NoStack, "no Pulumi stack cluster"),
         ("error: the stack is currently locked by 1 lock(s). Either wait", Busy, "wait until it has ended"),
         ("error: failed to load checkpoint: EOF", Busy, "?metadata=skip"),
         ("error: could not open bucket s3://x", Unreachable, "does not answer"),
@@ -36,7 +35,7 @@ from topologies.stack.pulumi import changes, exit_code, query
     ],
 )
 def test_a_complaint_becomes_a_sentence(stderr: str, kind: type[ToolkitError], says: str) -> None:
-    error = error_of(stderr, "cluster")
+    error = error_of(stderr, "cluster", "s3://x", {})
     assert type(error) is kind
     assert says in str(error)
 
@@ -63,8 +62,8 @@ EVENTS = """{"sequence":1,"resourcePreEvent":{}}
 
 
 def test_an_update_returns_what_changed() -> None:
-    assert changes(EVENTS) == "2 created, 1 updated, 17 unchanged"
-    assert changes("") == "done"
+    assert changes_in(EVENTS) == "2 created, 1 updated, 17 unchanged"
+    assert changes_in("") == "done"
 
 
 @pytest.fixture
@@ -81,7 +80,7 @@ def test_a_failed_update_tells_the_reason_from_its_events(fake_pulumi: Path) -> 
     event = '{"diagnosticEvent":{"severity":"error","message":"node-1 does not answer: connection refused"}}'
     fake_pulumi.write_text(f"#!/bin/sh\necho '{event}'\necho 'error: update failed' >&2\nexit 255\n")
     with pytest.raises(ToolkitError, match="node-1 does not answer") as error:
-        pulumi.up("shop")
+        home().up()
     assert type(error.value) is ToolkitError, "it is a node that does not answer, not the backend"
 
 
@@ -89,7 +88,7 @@ def test_an_update_that_takes_too_long_is_interrupted_and_not_killed(fake_pulumi
     done = tmp_path / "done"
     fake_pulumi.write_text(f"#!/bin/sh\ntrap 'touch {done}; exit 1' INT\nwhile :; do sleep 0.05; done\n")
     with pytest.raises(Unreachable, match="took longer than"):
-        pulumi.up("shop", seconds=0.5)
+        home().up(seconds=0.5)
     assert done.exists()
 
 
@@ -97,23 +96,11 @@ def test_an_update_goes_on_when_the_command_that_started_it_is_killed(fake_pulum
     begun, killed, done = (tmp_path / name for name in ("begun", "killed", "done"))
     waits = f"while [ ! -e {killed} ]; do sleep 0.05; done"
     fake_pulumi.write_text(f"#!/bin/sh\ntouch {begun}; {waits}; echo more; echo more >&2; touch {done}\n")
-    with subprocess.Popen([sys.executable, "-c", "from topologies.stack import pulumi; pulumi.up('shop')"]) as command:
+    with subprocess.Popen([sys.executable, "-c", "from tests.unit.projects import home; home().up()"]) as command:
         wait_until("the update", lambda: "" if begun.exists() else "not begun", 10)
         command.kill()
     killed.touch()
     wait_until("the end of the update", lambda: "" if done.exists() else "not there", 10)
-
-
-def test_one_update_at_a_time(fake_pulumi: Path) -> None:
-    fake_pulumi.write_text("#!/bin/sh\necho called\n")
-    with alone("shop", pulumi.UPDATE), pytest.raises(Busy, match="another update of stack shop is running"):
-        pulumi.up("shop")
-
-
-def test_a_machine_without_pulumi_is_told_to_set_up(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(Unreachable, match="make setup"):
-        query(["version"], "cluster")
 
 
 def test_a_command_gives_its_own_exit_code() -> None:
@@ -124,7 +111,10 @@ def test_a_terminated_script_lets_its_child_end_in_order(tmp_path: Path) -> None
     """SIGTERM reaches the script alone; the child is interrupted, tidies up, and only then the script ends."""
     done, ready = tmp_path / "tidied", tmp_path / "ready"
     child = f"trap 'touch {done}; exit 1' INT; touch {ready}; while :; do sleep 0.05; done"
-    program = f"from topologies.stack.pulumi import run_visibly; raise SystemExit(run_visibly(['sh', '-c', {child!r}]) != -2)"
+    program = (
+        "from topologies.pulumi_cli.terminal import run_visibly; "
+        + f"raise SystemExit(run_visibly(['sh', '-c', {child!r}]) != -2)"
+    )
     with subprocess.Popen([sys.executable, "-c", program]) as script:
         for _ in range(200):
             if ready.exists():

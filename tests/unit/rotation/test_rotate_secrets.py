@@ -1,6 +1,5 @@
 """A rotation that is interrupted anywhere continues, and makes no third password."""
 
-import json
 from collections.abc import Sequence
 from typing import Any
 
@@ -13,7 +12,7 @@ from topologies.security.certificate_authority import new_authority
 from topologies.security.password_generations import credentials, is_current
 from topologies.security.rotation_phases import Rotation, Rotations, parse
 from topologies.stack.inventory import Access, Credentials, Inventory
-from topologies.stack.lock import RESTORE, UPDATE, alone
+from topologies.stack.lock import RESTORE, UPDATE, Locks
 
 USERS = ["admin", "app"]
 KEY = "redis-topologies:rotation-of-shop"
@@ -23,7 +22,7 @@ class Killed(BaseException):
     """The process ends, whatever it does."""
 
 
-class FakePulumi:
+class FakeStack:
     """A stack whose state follows its configuration; it can be killed before or after any call."""
 
     def __init__(self, inventory: Inventory) -> None:
@@ -31,6 +30,7 @@ class FakePulumi:
         self.state: dict[str, Any] = credentials(USERS, {}, {})
         self.outputs = dict(self.state)
         self.inventory = inventory
+        self.locks = Locks("shop")
         self.calls = 0
         self.dies_at = -1
         self.phases: list[tuple[int, str]] = []
@@ -40,12 +40,14 @@ class FakePulumi:
         if self.calls == self.dies_at:
             raise Killed
 
-    def query(self, arguments: Sequence[str], _stack: str) -> str:
+    def rotations(self) -> Rotations:
         self._call()
-        if arguments[:2] == ["config", "set"]:
-            self.config[arguments[-2]] = arguments[-1]
-            self._call()
-        return json.dumps({name: {"value": value} for name, value in self.config.items()})
+        return parse(self.config.get(KEY), "shop")
+
+    def store_rotations(self, rotations: Rotations) -> None:
+        self._call()
+        self.config[KEY] = rotations.model_dump_json()
+        self._call()
 
     def up(self, stack: str) -> str:
         self._call()
@@ -57,7 +59,7 @@ class FakePulumi:
         self.phases.append((len(self.state["valid"]["app"]), self.state["passwords"]["app"]))
         return "done"
 
-    def load_access(self, _stack: str) -> Access:
+    def access(self) -> Access:
         return Access(
             inventory=self.inventory.model_validate({**self.inventory.model_dump(), "logins": self.outputs["logins"]}),
             credentials=Credentials.of(self.outputs["passwords"]),
@@ -65,22 +67,20 @@ class FakePulumi:
 
 
 @pytest.fixture
-def fake(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> FakePulumi:
+def fake(monkeypatch: pytest.MonkeyPatch) -> FakeStack:
     inventory = inventory_of("standalone").model_copy(update={"stack": "shop", "users": {"data": dict.fromkeys(USERS, "+@all")}})
-    made = FakePulumi(inventory)
-    monkeypatch.setattr(rotate_secrets, "pulumi", made)
-    monkeypatch.setattr(rotate_secrets, "update_stack", lambda inventory: made.up(inventory.stack))
-    monkeypatch.setattr("topologies.stack.lock.lock_folder", lambda: tmp_path)
+    made = FakeStack(inventory)
+    monkeypatch.setattr(rotate_secrets, "update_stack", lambda stack: stack.up("shop"))
     return made
 
 
-def rotate(users: Sequence[str] = ()) -> Rotations:
-    return rotate_secrets.rotate("shop", rotate_secrets.new_passwords(users, 0), lambda _line: None)
+def rotate(fake: FakeStack, users: Sequence[str] = ()) -> Rotations:
+    return rotate_secrets.rotate(fake, rotate_secrets.new_passwords(users, 0), lambda _line: None)
 
 
-def test_both_passwords_are_valid_until_the_new_one_is_in_use(fake: FakePulumi) -> None:
+def test_both_passwords_are_valid_until_the_new_one_is_in_use(fake: FakeStack) -> None:
     old = fake.state["passwords"]["app"]
-    done = rotate(["app"])
+    done = rotate(fake, ["app"])
     new = fake.state["passwords"]["app"]
     assert new != old
     assert fake.phases == [(2, old), (2, new), (1, new)]
@@ -88,13 +88,13 @@ def test_both_passwords_are_valid_until_the_new_one_is_in_use(fake: FakePulumi) 
     assert fake.state["valid"]["admin"] == {"1": fake.state["passwords"]["admin"]}
 
 
-def test_each_step_is_reported_when_the_outputs_show_it(fake: FakePulumi) -> None:
+def test_each_step_is_reported_when_the_outputs_show_it(fake: FakeStack) -> None:
     old, told = fake.outputs["passwords"]["app"], []
 
     def report(line: str) -> None:
         told.append((line, fake.outputs["passwords"]["app"] == old, len(fake.outputs["valid"]["app"])))
 
-    rotate_secrets.rotate("shop", rotate_secrets.new_passwords(["app"], 0), report)
+    rotate_secrets.rotate(fake, rotate_secrets.new_passwords(["app"], 0), report)
     assert told == [
         ("servers accept a new password of app", True, 2),
         ("the new password is used by app", False, 2),
@@ -102,76 +102,76 @@ def test_each_step_is_reported_when_the_outputs_show_it(fake: FakePulumi) -> Non
     ]
 
 
-def test_it_says_until_when_the_old_password_works_also_when_it_continues(fake: FakePulumi) -> None:
+def test_it_says_until_when_the_old_password_works_also_when_it_continues(fake: FakeStack) -> None:
     first, again = [], []
-    begun = rotate_secrets.rotate("shop", rotate_secrets.new_passwords(["app"], 86400), first.append, wait=False)
-    rotate_secrets.rotate("shop", rotate_secrets.all_of(()), again.append, wait=False)
+    begun = rotate_secrets.rotate(fake, rotate_secrets.new_passwords(["app"], 86400), first.append, wait=False)
+    rotate_secrets.rotate(fake, rotate_secrets.all_of(()), again.append, wait=False)
     deadline = f"old passwords are valid until {begun.ends:%Y-%m-%d %H:%M:%S} UTC: app"
     assert first[1:] == ["the new password is used by app", deadline]
     assert again == [deadline]
     assert len(fake.phases) == 2
 
 
-def test_a_step_that_fails_is_not_reported(fake: FakePulumi, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_step_that_fails_is_not_reported(fake: FakeStack, monkeypatch: pytest.MonkeyPatch) -> None:
     told = []
     monkeypatch.setattr(rotate_secrets, "update_stack", lambda _inventory: "17 unchanged")
     with pytest.raises(CheckFailed, match="did not change the passwords of app"):
-        rotate_secrets.rotate("shop", rotate_secrets.new_passwords(["app"], 0), told.append)
+        rotate_secrets.rotate(fake, rotate_secrets.new_passwords(["app"], 0), told.append)
     assert told == []
     assert parse(fake.config[KEY], "shop").passwords["app"].phase == "accept"
 
 
-def test_certificates_that_are_ordered_in_a_grace_period_do_not_wait_for_its_end(fake: FakePulumi) -> None:
-    rotate_secrets.rotate("shop", rotate_secrets.new_passwords(["app"], 86400), print, wait=False)
+def test_certificates_that_are_ordered_in_a_grace_period_do_not_wait_for_its_end(fake: FakeStack) -> None:
+    rotate_secrets.rotate(fake, rotate_secrets.new_passwords(["app"], 86400), print, wait=False)
     fake.inventory = encrypted().model_copy(update={"users": fake.inventory.users})
     updates, told = len(fake.phases), []
-    rotate_secrets.rotate("shop", rotate_secrets.new_certificates, told.append, wait=False)
+    rotate_secrets.rotate(fake, rotate_secrets.new_certificates, told.append, wait=False)
     assert len(fake.phases) == updates + 1
     assert "all nodes have new certificates" in told[0]
 
 
-def test_a_clone_with_an_old_configuration_finishes_the_rotation_that_another_has_begun(fake: FakePulumi) -> None:
-    rotate(["app"])
+def test_a_clone_with_an_old_configuration_finishes_the_rotation_that_another_has_begun(fake: FakeStack) -> None:
+    rotate(fake, ["app"])
     stale = dict(fake.config)
-    rotate_secrets.rotate("shop", rotate_secrets.new_passwords(["app"], 86400), print, wait=False)
+    rotate_secrets.rotate(fake, rotate_secrets.new_passwords(["app"], 86400), print, wait=False)
     fake.config = stale
-    rotate(["app"])
+    rotate(fake, ["app"])
     assert list(fake.state["valid"]["app"]) == ["3"]
 
 
 @pytest.mark.parametrize("running", [UPDATE, RESTORE])
-def test_a_rotation_that_is_refused_leaves_nothing_for_the_next_update(fake: FakePulumi, running: str) -> None:
-    with alone("shop", running), pytest.raises(Busy):
-        rotate()
+def test_a_rotation_that_is_refused_leaves_nothing_for_the_next_update(fake: FakeStack, running: str) -> None:
+    with fake.locks.hold(running), pytest.raises(Busy):
+        rotate(fake)
     assert not fake.config
 
 
-def test_killed_at_any_moment_the_same_command_finishes_the_same_rotation(fake: FakePulumi) -> None:
-    rotate()
+def test_killed_at_any_moment_the_same_command_finishes_the_same_rotation(fake: FakeStack) -> None:
+    rotate(fake)
     for moment in range(1, fake.calls + 1):
         before = fake.state["logins"]["app"]["generation"]
         fake.calls, fake.dies_at = 0, moment
         with pytest.raises(Killed):
-            rotate()
+            rotate(fake)
         fake.dies_at = -1
-        rotate()
+        rotate(fake)
         assert list(fake.state["valid"]["app"]) == [str(before + 1)], f"killed at call {moment}"
 
 
-def test_a_lost_configuration_does_not_make_a_third_password(fake: FakePulumi) -> None:
+def test_a_lost_configuration_does_not_make_a_third_password(fake: FakeStack) -> None:
     fake.dies_at = 8
     with pytest.raises(Killed):
-        rotate()
+        rotate(fake)
     fake.dies_at = -1
     assert len(fake.state["valid"]["app"]) == 2
     fake.config.clear()
-    rotate()
+    rotate(fake)
     assert list(fake.state["valid"]["app"]) == ["2"]
 
 
-def test_an_unknown_user_is_refused_before_anything_changes(fake: FakePulumi) -> None:
+def test_an_unknown_user_is_refused_before_anything_changes(fake: FakeStack) -> None:
     with pytest.raises(UsageError, match="its users are admin, app"):
-        rotate(["shop"])
+        rotate(fake, ["shop"])
     assert not fake.config
 
 

@@ -16,10 +16,11 @@ class Backend:
         self.limit, self.tags = limit, {"pulumi:project": "shop"}
         self.resources = [*component("cache", on_destroy), *component("queue", "keep")]
 
+    def export(self):
+        return {"deployment": {"resources": self.resources, "secrets_providers": {"state": {"salt": "s"}}}}
+
     def run(self, *arguments):
         match arguments[1:]:
-            case ("export",):
-                return json.dumps({"deployment": {"resources": self.resources, "secrets_providers": {"state": {"salt": "s"}}}})
             case ("tag", "set", name, value):
                 if len(value) > self.limit or len(name) > 40:
                     raise ToolkitError("too long")

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from topologies.errors import Unreachable
+from topologies.paths import PROJECT_FOLDER
 from topologies.pulumi_cli.backend import backend_url
 from topologies.stack import ownership
 from topologies.stack.ownership import owner_id
@@ -67,6 +68,6 @@ def test_the_backend_is_never_one_that_somebody_logged_in_to(monkeypatch: pytest
     monkeypatch.setenv("PULUMI_HOME", str(tmp_path))
     (tmp_path / "credentials.json").write_text('{"current": "https://api.pulumi.com"}')
     monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)
-    assert backend_url().startswith("file://")
+    assert backend_url(PROJECT_FOLDER).startswith("file://")
     monkeypatch.setenv("PULUMI_BACKEND_URL", "s3://states")
-    assert backend_url() == "s3://states"
+    assert backend_url(PROJECT_FOLDER) == "s3://states"

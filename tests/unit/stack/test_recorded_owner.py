@@ -8,10 +8,12 @@ from typing import Any
 import pulumi as sdk
 import pytest
 
+from tests.unit.projects import home
 from topologies.errors import ToolkitError, Unreachable
 from topologies.provision.owner import lasting_owner
 from topologies.pulumi_cli.stack_tags import tag_name
-from topologies.stack import kept, pulumi, recorded_owner
+from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack import kept
 from topologies.stack.recorded_owner import owner_of
 
 FIRST, SECOND = "s3://states?region=eu-west-1&profile=me", "s3://states/?profile=colleague&region=eu-west-1"
@@ -47,13 +49,12 @@ class Backend:
 @pytest.fixture
 def backend(monkeypatch: pytest.MonkeyPatch) -> Backend:
     made = Backend()
-    monkeypatch.setattr(pulumi, "run", made.run)
+    monkeypatch.setattr(Workspace, "run", made.run)
     for name, value in {"organization": "acme", "project": "redis-topologies", "stack": "shop", "root_directory": "."}.items():
         monkeypatch.setattr(sdk, f"get_{name}", lambda value=value: value)
     monkeypatch.setattr(sdk.runtime, "is_dry_run", lambda: False)
     monkeypatch.setattr(sdk.log, "warn", made.warnings.append)
     monkeypatch.setenv("PULUMI_BACKEND_URL", FIRST)
-    recorded_owner._recorded.cache_clear()
     return made
 
 
@@ -67,7 +68,7 @@ def test_the_id_of_the_first_update_outlives_a_destroy_and_another_spelling(
 ) -> None:
     assert of_program() == DERIVED
     monkeypatch.setenv("PULUMI_BACKEND_URL", SECOND)
-    assert of_program() == owner_of("shop", {}) == DERIVED
+    assert of_program() == owner_of("shop", home()) == DERIVED
     assert all(len(name) <= 40 for name in backend.tags)
 
 
@@ -76,14 +77,14 @@ def test_a_stack_of_an_earlier_release_keeps_the_id_of_its_containers(backend: B
     backend.deploy("blog", "another-stack")
     backend.deploy("shop", DERIVED)
     monkeypatch.setenv("PULUMI_BACKEND_URL", SECOND)
-    assert owner_of("shop", {}) == of_program() == DERIVED
+    assert owner_of("shop", home()) == of_program() == DERIVED
     assert list(backend.tags.values()) == [DERIVED]
 
 
 def test_a_stack_of_an_earlier_release_keeps_its_id_after_a_down(backend: Backend, monkeypatch: pytest.MonkeyPatch) -> None:
     backend.tags[tag_name(kept._key("shop"))] = kept._packed(kept.Kept(stack="shop", owner=DERIVED, engines=("local",)))
     monkeypatch.setenv("PULUMI_BACKEND_URL", SECOND)
-    assert owner_of("shop", {}) == of_program() == DERIVED
+    assert owner_of("shop", home()) == of_program() == DERIVED
 
 
 def test_an_id_that_was_refused_or_only_previewed_is_not_recorded(backend: Backend, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -110,11 +111,11 @@ def test_a_backend_without_tags_still_has_the_state(backend: Backend, monkeypatc
 
 def test_the_backups_of_a_stack_whose_backend_is_lost_are_found_by_the_derived_id(backend: Backend) -> None:
     backend.tag_error = Unreachable("the Pulumi backend does not answer")
-    assert owner_of("shop", {}) == DERIVED
+    assert owner_of("shop", home()) == DERIVED
 
 
 def test_a_local_backend_is_not_asked(backend: Backend, monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
     backend.tag_error = ToolkitError("Pulumi was called")
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
-    assert of_program() == owner_of("shop", {})
+    assert of_program() == owner_of("shop", home())
     assert backend.warnings == []

@@ -72,7 +72,7 @@ def test_any_other_end_of_a_shell_is_a_failure(monkeypatch: pytest.MonkeyPatch) 
 
 def test_a_fault_that_loses_everything_removes_nothing_without_a_backup_of_its_own() -> None:
     stack = inventory("standalone")
-    fault = LoseData(StackContainers(stack), [stack.nodes[0]])
+    fault = LoseData(StackContainers(stack), [stack.nodes[0]], Access(inventory=stack, credentials=Credentials(passwords={})))
     with pytest.raises(FaultFailed, match="nothing is removed"):
         fault.inject()
     assert fault.heal() == "nothing was lost"
@@ -87,6 +87,7 @@ def test_a_flush_waits_until_the_archive_has_what_is_there(monkeypatch: pytest.M
     archived = [[100, 200], [800, 900]]
     monkeypatch.setattr(flush, "_seconds", lambda: [1000, 1001])
     monkeypatch.setattr(accidental_flush, "ARCHIVE_SECONDS", 0.0)
+    monkeypatch.setattr(accidental_flush, "origin_of", lambda _: None)
     monkeypatch.setattr(accidental_flush, "run_script", lambda *_: {"all": archived})
     with pytest.raises(FaultFailed, match="second 1001 in the archive"):
         flush.prepare()
