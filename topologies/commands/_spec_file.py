@@ -2,13 +2,20 @@
 
 import re
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Any
+
+import yaml
 
 from topologies.errors import UsageError
 from topologies.paths import PROJECT_FOLDER
+from topologies.spec.field_paths import may_be_secret
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.spec_project import SpecProject, SpecStack
+from topologies.stack.stack import Changes
+
+PULUMI_SWITCHES = ("--yes", "-y", "--refresh", "-r", "--diff", "--skip-preview", "-f", "--non-interactive", "--preview-only")
 
 
 def name_of_file(file: str) -> str | None:
@@ -34,6 +41,29 @@ def overrides_of(settings: Sequence[str]) -> dict[str, str]:
     return found
 
 
+def refuse_secrets(changes: Changes, stack: str | None) -> None:
+    """Raises UsageError when an override holds a secret: overrides are stored and shown as they are."""
+    for path, text in changes.items():
+        try:
+            value = yaml.safe_load(text or "")
+        except yaml.YAMLError:
+            value = text
+        if secret := next(filter(may_be_secret, _paths_with_text(path, value)), None):
+            raise UsageError(
+                f"{secret} is a secret, which --set would store unencrypted. For a spec file, "
+                "run `redis-topologies pulumi config "
+                f"set --secret {secret} --stack {stack or 'NAME'}`; in your own program, pass it as an argument"
+            )
+
+
+def _paths_with_text(path: str, value: Any) -> Iterator[str]:
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from _paths_with_text(f"{path}.{name}", inner)
+    elif value and not isinstance(value, bool):
+        yield path
+
+
 def spec_argument(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
     """Split arguments into the spec file, if there is one, and Pulumi's options.
 
@@ -45,9 +75,6 @@ def spec_argument(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
         if not word.startswith("-") and not is_value:
             return word, [*arguments[:index], *arguments[index + 1 :]]
     return None, list(arguments)
-
-
-PULUMI_SWITCHES = ("--yes", "-y", "--refresh", "-r", "--diff", "--skip-preview", "-f", "--non-interactive", "--preview-only")
 
 
 def stack_of_file(project: SpecProject, file: str, name: str | None) -> SpecStack:

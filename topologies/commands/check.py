@@ -12,7 +12,7 @@ from topologies.spec.load import parse_spec, read_text
 
 
 def main(
-    files: Annotated[list[Path], typer.Argument(help="Specs, for example configs/cluster.yaml.", show_default=False)],
+    files: Annotated[list[Path], typer.Argument(help="Specs, for example shop.yaml.", show_default=False)],
     allow_warnings: Annotated[
         bool, typer.Option("--allow-warnings", help="Accept what works but may not be intended, such as a weak quorum.")
     ] = False,

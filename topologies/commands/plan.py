@@ -33,7 +33,7 @@ def machine_memory_bytes() -> int | None:
 
 
 def main(
-    file: Annotated[str, typer.Argument(help="The spec, for example configs/cluster.yaml; - reads standard input.")],
+    file: Annotated[str, typer.Argument(help="The spec, for example shop.yaml; - reads standard input.")],
     json: JsonOption = False,
     stack: Annotated[
         str | None,

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import NameOption, new_app, project_of, project_options
-from topologies.commands._spec_file import overrides_of, spec_argument, stack_of_file
+from topologies.commands._spec_file import overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.provision.bring_up import bring_up
 from topologies.provision.bring_up_program import bring_up_program
@@ -32,6 +32,7 @@ def main(
     The stack is named after the file, unless --stack gives a name. In your own Pulumi program, all its stacks are updated.
     """
     changes = {**dict.fromkeys(unset or ()), **overrides_of(settings or [])}
+    refuse_secrets(changes, stack)
     file, options = spec_argument(context.args)
     if file:
         target = stack_of_file(project_for_files(project_options(context)), file, stack)

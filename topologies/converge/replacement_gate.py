@@ -75,7 +75,7 @@ def await_turn(
     why = "".join(f"\n{observation.of(node.name).problem}; {containers.last_words(node)}" for node in silent)
     raise CheckFailed(
         f"{name} was not replaced, and neither were the nodes after it, because {problem}; they run as before. Mend that, or set "
-        f"back what you changed, then `pulumi up` again: it goes on from here{why}"
+        f"back what you changed, then `up` again: it goes on from here{why}"
     )
 
 

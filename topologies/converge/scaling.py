@@ -44,7 +44,7 @@ ROUNDS = 5
 FORGET_SECONDS = 60.0
 POLL_SECONDS = 0.1
 PROGRESS_SECONDS = 2.0
-AGAIN = "nothing was removed, run `pulumi up` once more"
+AGAIN = "nothing was removed, run `up` once more"
 LEFT = "left"
 """Word in the process title of a node that has left: it empties its volume when it stops (topologies/node/handover.sh)."""
 

@@ -103,5 +103,5 @@ def _imports(tree: ast.AST) -> Iterator[str]:
 def _library(name: str) -> Path:
     found = importlib.util.find_spec(name)
     if found is None or not found.submodule_search_locations:
-        raise ToolkitError(f"the library {name} is not installed here; run `make setup`")
+        raise ToolkitError(f"the library {name} is not installed here; install redis-topologies again")
     return Path(found.submodule_search_locations[0])

@@ -117,7 +117,7 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
         if host != LOCAL_HOST:
             raise Unreachable(f"no Docker engine answers at {address}: {' '.join(str(error).split())}") from None
         raise Unreachable(
-            f"no Docker engine answers at {address}; start it with `make setup`, or set DOCKER_HOST to one that runs "
+            f"no Docker engine answers at {address}; start it, or set DOCKER_HOST to one that runs "
             "(`docker context ls` shows yours)"
         ) from None
 

@@ -25,7 +25,7 @@ STYLES = {"primary": "bold green", "replica": "cyan", "sentinel": "magenta"}
 _RESTARTS = {
     "immediate": "a node that died comes back at once",
     "after-failover": "a node that died comes back as a replica, after the failover",
-    "never": "a node that died stays down until the next `pulumi up`",
+    "never": "a node that died stays down until the next `up`",
 }
 MARKS = {"primary": "●", "replica": "○", "sentinel": "◇"}
 

@@ -147,7 +147,7 @@ def _slot_moves(
     try:
         proposal = propose(access, dict.fromkeys(drained, 0.0), joining=joining)
     except Unfinished as error:
-        return (f"{error}. `pulumi up` does that too, before it moves anything else",), ()
+        return (f"{error}. `up` does that too, before it moves anything else",), ()
     except (CheckFailed, Unreachable) as error:
         return (), (str(error),)
     if not proposal.moves:

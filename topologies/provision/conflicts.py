@@ -84,7 +84,7 @@ def _foreign_objects(plan: Plan, state: EngineState) -> Iterator[str]:
         adopt = (
             f'if only its data is left, data={{"adopt_owner": "{owner}"}} adopts that'
             if plan.resource_prefix
-            else f"adopt it: `pulumi config set owner {owner} --stack {plan.stack}`"
+            else f"adopt it: `redis-topologies up --stack {plan.stack} --set owner={owner}`"
         )
         yield (
             f"this Docker engine already has a stack {plan.stack}, made by another Pulumi backend. If it is yours, {adopt}; else "
@@ -181,7 +181,7 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
     for found in own_containers(plan, state):
         if found.name in planned and TEMPORARY_REPLICA in found.labels:
             yield (
-                f"{planned[found.name]} is a temporary replica of an interrupted replacement; run `pulumi up` with the former "
+                f"{planned[found.name]} is a temporary replica of an interrupted replacement; run `up` with the former "
                 "number of replicas first, which removes it"
             )
         topology = found.labels.get(f"{LABEL_PREFIX}.topology", plan.spec.topology)

@@ -57,5 +57,5 @@ def joining_problem(change: ShapeChange, state: EngineState) -> str | None:
         return None
     return (
         f"{', '.join(names)} would join in the same `up` in which other containers get a new image, and that is possible only "
-        "while the stack is as declared; undo one of the two changes, run `pulumi up`, then make it again"
+        "while the stack is as declared; undo one of the two changes, run `up`, then make it again"
     )

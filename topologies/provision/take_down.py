@@ -235,8 +235,7 @@ def _handle_volumes(
     """
     names = volumes_of(engines, stack, owner)
     if names and data == "keep":
-        up = "pulumi up" if owner else f"redis-topologies up --stack {stack}"
-        print(f"down: kept the volumes {', '.join(names)}; the next `{up}` uses them again")
+        print(f"down: kept the volumes {', '.join(names)}; `redis-topologies up --stack {stack}` uses them again")
         print(f"down: to delete them: {delete}")
         return
     for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:

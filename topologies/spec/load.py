@@ -166,6 +166,6 @@ def _others(path: Path) -> str:
         return f"the folder {folder} does not exist either; name an existing YAML file"
     names = sorted(other.name for other in (*folder.glob("*.yaml"), *folder.glob("*.yml")))
     if not names:
-        return f"{folder} has no YAML file; name an existing one, for example configs/cluster.yaml"
+        return f"{folder} has no YAML file; name an existing one, or write one with `redis-topologies init shop`"
     meant = near(path.name, names)
     return f"did you mean {folder / meant}?" if meant else f"in {folder} are {listed(names)}"

@@ -50,7 +50,7 @@ def nothing_was_made(stack: Stack) -> None:
 def test_an_engine_that_does_not_answer_is_named_with_the_way_out(stack: Stack) -> None:
     stack.extra_env["DOCKER_HOST"] = f"unix://{stack.folder}/no-engine.sock"
     try:
-        stack.preview().failed().says(f"no Docker engine answers at unix://{stack.folder}/no-engine.sock", "make setup")
+        stack.preview().failed().says(f"no Docker engine answers at unix://{stack.folder}/no-engine.sock", "DOCKER_HOST")
         stack.script("up").failed(UNREACHABLE).says("Docker engine at", "does not answer")
     finally:
         del stack.extra_env["DOCKER_HOST"]

@@ -61,5 +61,5 @@ def test_a_library_works_without_its_compiled_parts(libraries: tuple[str, ...], 
 
 
 def test_a_library_that_is_not_installed_is_named() -> None:
-    with pytest.raises(ToolkitError, match="no_such_library is not installed here; run `make setup`"):
+    with pytest.raises(ToolkitError, match="no_such_library is not installed here; install"):
         pack(WORKLOADS, ["no_such_library"])

@@ -70,7 +70,7 @@ def test_containers_of_another_owner_are_never_taken_over() -> None:
     plan = plan_of("standalone")
     found = problems(plan, engine_with(plan, containers=standing(plan, owner="ffffffffffff")))
     assert found == (found[0],)
-    assert "pulumi config set owner ffffffffffff --stack shop" in found[0]
+    assert "redis-topologies up --stack shop --set owner=ffffffffffff" in found[0]
 
 
 def test_a_container_that_no_stack_made_is_named() -> None:
@@ -84,7 +84,7 @@ def test_volumes_of_another_backend_are_not_adopted() -> None:
     plan = plan_of("standalone")
     volume = FoundVolume(plan.nodes[0].volume, {**plan.nodes[0].labels, "redis-topologies.owner": "ffffffffffff"})
     (problem,) = problems(plan, engine_with(plan, volumes=(volume,)))
-    assert "pulumi config set owner ffffffffffff --stack shop" in problem
+    assert "redis-topologies up --stack shop --set owner=ffffffffffff" in problem
     adopting = plan_of("standalone", data={"adopt_owner": "ffffffffffff"})
     assert problems(adopting, engine_with(adopting, volumes=(volume,))) == ()
 

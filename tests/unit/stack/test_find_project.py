@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.projects import checkout, program
-from topologies.commands._spec_file import deployed_from, spec_argument, stack_of_file
+from topologies.commands._spec_file import deployed_from, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.provision.bring_up import take_over_settings
 from topologies.stack import deployed_settings
@@ -114,3 +114,11 @@ def test_files_that_a_spec_names_are_beside_it():
 )
 def test_the_value_of_one_of_pulumis_options_is_no_spec(arguments, file):
     assert spec_argument(arguments.split()) == (file, [word for word in arguments.split() if word != file])
+
+
+@pytest.mark.parametrize("changes", [{"monitoring.webhook": "https://h/t0ken"}, {"monitoring": "{webhook: 'https://h/t0ken'}"}])
+def test_a_secret_is_not_stored_as_a_plain_override(changes):
+    with pytest.raises(UsageError, match=r"config set --secret monitoring\.webhook --stack shop") as refusal:
+        refuse_secrets(changes, "shop")
+    assert "t0ken" not in str(refusal.value)
+    refuse_secrets({"monitoring": "{}", "monitoring.webhook": None, "shards": "5"}, "shop")

@@ -102,7 +102,7 @@ def _create_closed_volume(client: Any, inventory: Inventory, node: NodeEntry, la
                 client.volumes.get(node.volume).remove()
         raise CheckFailed(
             f"volume {node.volume} of {node.name} cannot be prepared: {problem}. If you need its data, run "
-            f"`pulumi up --refresh --stack {inventory.stack}` instead, else remove it. No node was created"
+            f"`redis-topologies up --stack {inventory.stack}` instead, else remove it. No node was created"
         )
 
 

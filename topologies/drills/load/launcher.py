@@ -63,7 +63,9 @@ class ClientProcess:
                 start_new_session=True,  # Ctrl-C is for the drill, which then stops the load itself
             )
         except FileNotFoundError:
-            raise Unreachable(f"{command[0]} is not on PATH; run `make setup`") from None
+            raise Unreachable(
+                f"{command[0]} is not on PATH; install it; `redis-topologies doctor` shows what else is missing"
+            ) from None
         self._threads = [threading.Thread(target=job, daemon=True) for job in (self._read_history, self._read_answers)]
         for thread in self._threads:
             thread.start()
