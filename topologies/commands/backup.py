@@ -39,7 +39,7 @@ from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
-from topologies.data.digest import Comparison, compare, of_data
+from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.plural import plural
 from topologies.progress import Report
@@ -183,7 +183,7 @@ def verify_command(
     elif digest:
         made = run_job(backups, protocol.Show(done.id))
         proof = proven(backups, made, console.print)
-        comparison = compare(of_data(made.digest), of_data(proof)) if made.digest else None
+        comparison = compare_copies(of_data(made.digest), of_data(proof)) if made.digest else None
         outcome = f"{proof['keys']:,} keys loaded, {digest_outcome(comparison)}"
     if as_json:
         print_json(asdict(done) | ({"digest": proof} if proof else {}))
@@ -195,7 +195,7 @@ def digest_outcome(comparison: Comparison | None) -> str:
     """What a verification did with the digest. One that is missing, or proves nothing, is replaced."""
     if comparison is None or not comparison.equal:
         return "digest stored; there was none to compare with"
-    return f"digest compared{not_compared(comparison.left_out, comparison.left_out_fields)}"
+    return f"digest compared{not_compared(comparison.left_out, comparison.left_out_fields, comparison.left_out_values)}"
 
 
 def proven(backups: StackBackups, made: Manifest, report: Report) -> dict[str, Any]:

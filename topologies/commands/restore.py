@@ -149,7 +149,7 @@ def show(done: FileRestoreResult) -> None:
     proof = "no digest was compared"
     if done.comparison:
         proof = f"digest as in the catalogue, {done.comparison.compared:,} keys"
-        proof += not_compared(done.comparison.left_out, done.comparison.left_out_fields)
+        proof += not_compared(done.comparison.left_out, done.comparison.left_out_fields, done.comparison.left_out_values)
     make_console().print(f"restored backup {done.backup} into stack {done.stack}: {done.key_count:,} keys, {proof}; {times}")
 
 
@@ -206,4 +206,5 @@ def _comparison_data(comparison: Comparison) -> dict[str, int]:
         "compared_keys": comparison.compared,
         "left_out_keys": comparison.left_out,
         "left_out_fields": comparison.left_out_fields,
+        "left_out_module_values": comparison.left_out_values,
     }

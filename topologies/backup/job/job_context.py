@@ -2,10 +2,10 @@
 
 import json
 
-from topologies.backup.docker_objects import HOME, LOCAL
+from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.protocol import JobSetup, Watch
 from topologies.backup.repository.catalogue import LATEST, MANIFEST_FILE, BackupEntry, entries, find, made_by
-from topologies.backup.repository.home import AGENT_STATE, ARCHIVE_BEGINS, CA_FILE, IMPORTED, BackupHome
+from topologies.backup.repository.home import CA_FILE, IMPORTED, BackupHome
 from topologies.backup.repository.manifest import Manifest, missing_snapshots
 from topologies.backup.repository.restic import Repository
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
@@ -13,8 +13,6 @@ from topologies.progress import Report
 from topologies.spec.fields.backup import VOLUME, BackupSettings
 from topologies.spec.time_zones import time_zone
 from topologies.stack.inventory import Access, Credentials
-
-__all__ = ["AGENT_STATE", "ARCHIVE_BEGINS", "HOME", "LOCAL"]  # TRANSITION
 
 
 class JobContext:

@@ -43,7 +43,7 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
 from topologies.backup.restore.exchange_files import discard, fetch, swap
 from topologies.byte_sizes import format_bytes
-from topologies.data.field_renewals import keep_renewals_in
+from topologies.data.append_only_rewrite import rewrite_in_place
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
 from topologies.stack.inventory import Access
@@ -236,7 +236,7 @@ def do_extract_moment(job: JobContext, request: protocol.ExtractMoment) -> None:
     for name, text in request.manifests.items():
         (FILES / name).write_text(text)
     try:
-        keep_renewals_in([FILES / name for name in request.wanted])
+        rewrite_in_place([FILES / name for name in request.wanted])
     except OSError as error:
         raise Unreachable(f"the append-only files cannot be written for a scratch server: {error.strerror}") from None
     give_to_scratch_servers()

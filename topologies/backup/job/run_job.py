@@ -20,13 +20,11 @@ from topologies.backup.docker_objects import (
     HOME,
     LABEL,
     LOCAL,
-    agent_container,
     archive_volume,
     home_volume,
     repository_mount,
     repository_volume,
 )
-from topologies.backup.job import protocol
 from topologies.backup.job.protocol import Done, Failed, Line, Message, Prepared, Request, Transfer, Watch, decode, encode
 from topologies.backup.job.resource_limits import CPU_SHARES, MEMORY_MIB
 from topologies.backup.stack_backups import StackBackups
@@ -39,15 +37,7 @@ from topologies.monitoring.operations import noted
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.progress import Report
 
-__all__ = [
-    "LABEL",
-    "StackBackups",
-    "agent_container",
-    "archive_volume",
-    "home_volume",
-    "repository_mount",
-    "repository_volume",
-]  # TRANSITION
+__all__ = ["LABEL", "archive_volume", "home_volume", "repository_volume"]  # TRANSITION
 
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -72,15 +62,7 @@ class JobFailed(ToolkitError):
         self.exit_code = ExitCode(code)
 
 
-def run_job(backups: StackBackups, request: Any, report: Any = lambda _: None, **more: Any) -> Any:  # TRANSITION
-    if not isinstance(request, str):
-        return run(backups, request, report, **more)
-    kinds = {"show": protocol.Show, "record": protocol.Record, "import": protocol.ImportKey, "archive": protocol.ListArchives}
-    result = run(backups, {**kinds, "extract-moment": protocol.ExtractMoment}[request](**more), report)
-    return TypeAdapter(Any).dump_python(result, mode="json")
-
-
-def run(
+def run_job(
     backups: StackBackups,
     request: Request[T],
     report: Report = lambda _: None,

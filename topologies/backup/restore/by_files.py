@@ -48,8 +48,6 @@ from topologies.waiting import wait_until
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
 """Far below the 380 MB/s that were measured: it only limits how long a load is waited for."""
 
-__all__ = ["Report"]  # TRANSITION
-
 
 @dataclass
 class FileRestoreResult:

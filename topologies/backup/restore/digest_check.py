@@ -15,13 +15,13 @@ from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import engine_problem
 from topologies.backup.restore.extract import extracted
 from topologies.backup.stack_backups import StackBackups
-from topologies.data.digest import Comparison, Digest, boundaries_from, compare, compare_until_certain, of_data
+from topologies.data.digest import Comparison, Digest, boundaries_from, compare_copies, compare_until_certain, of_data
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, InvalidInput, Undetermined
 from topologies.plural import plural
 from topologies.progress import Report
-from topologies.stack.inventory import Access, Inventory
+from topologies.stack.inventory import Access, Engine, Inventory
 from topologies.stack.lock import DIGEST
 from topologies.stack.stack import locks_of
 
@@ -36,16 +36,16 @@ def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifes
     if problem := engine_problem(manifest, inventory):
         raise InvalidInput(f"the data of backup {manifest.id} was not compared: {problem}")
     with locks_of(backups.access or backups.stack).hold(DIGEST, report):
-        return _verify_digest(backups, inventory.engine.image, manifest, report)
+        return _verify_digest(backups, inventory.engine, manifest, report)
 
 
-def _verify_digest(backups: StackBackups, image: str, manifest: Manifest, report: Report) -> Digest:
+def _verify_digest(backups: StackBackups, engine: Engine, manifest: Manifest, report: Report) -> Digest:
     known = of_data(manifest.digest) if manifest.digest else None
     boundaries = known.boundaries_ms if known else boundaries_from(time.time_ns() // 1_000_000)
     try:
-        shards = {str(one.shard): _digest(backups, image, manifest, one, boundaries, report) for one in manifest.shards}
+        shards = {str(one.shard): _digest(backups, engine, manifest, one, boundaries, report) for one in manifest.shards}
         found = reduce(add, shards.values())
-        comparison = compare(known, found) if known else None
+        comparison = compare_copies(known, found) if known else None
         if comparison and comparison.certain:
             require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
     except (InvalidInput, CheckFailed) as error:
@@ -58,11 +58,11 @@ def _verify_digest(backups: StackBackups, image: str, manifest: Manifest, report
 
 
 def _digest(
-    backups: StackBackups, image: str, manifest: Manifest, shard: ShardRecord, boundaries: tuple[int, ...], report: Report
+    backups: StackBackups, engine: Engine, manifest: Manifest, shard: ShardRecord, boundaries: tuple[int, ...], report: Report
 ) -> Digest:
     report(f"shard {shard.shard}: loading it into a scratch server and reading its digest")
     with extracted(backups, manifest, [shard], report) as (content,):
-        return digest_snapshot(content, image, backups.stack, boundaries)
+        return digest_snapshot(content, engine, backups.stack, boundaries)
 
 
 def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str, ShardRecord]) -> Comparison | None:
@@ -73,20 +73,25 @@ def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str,
     if manifest.digest is None:
         return None
     known = reduce(add, (of_data(manifest.digest["shards"][str(shard.shard)]) for shard in targets.values()))
-    found = compare_until_certain(known, lambda: digest_stack(access, known.boundaries_ms, only=targets, gently=False).total)
+    found = compare_until_certain(
+        known, lambda: digest_stack(access, known.boundaries_ms, only=targets, gently=False).total, compare_copies
+    )
     require_equal(found, f"stack {access.inventory.stack} does not hold what backup {manifest.id} holds (these and it)")
     return found
 
 
-def not_compared(keys: int, fields: int) -> str:
+def not_compared(keys: int, fields: int, values: int = 0) -> str:
     """The end of a verdict: what a comparison has left out, if anything."""
     left_out = " and ".join(plural(count, noun) for noun, count in (("key", keys), ("hash field", fields)) if count)
-    return f" (not compared: {left_out} that may have expired)" if left_out else ""
+    parts = [f"{left_out} that may have expired"] if left_out else []
+    parts += [f"the values of {plural(values, 'key')} of modules, whose DUMP varies"] if values else []
+    return f" (not compared: {'; '.join(parts)})" if parts else ""
 
 
 def require_equal(found: Comparison, sentence: str) -> None:
     """Raises CheckFailed with `sentence` and the differences, Undetermined when the data changed all the time."""
     if not found.equal and not found.certain:
-        raise Undetermined(f"{sentence}, but data changed while it was read: {'; '.join(found.differences)}")
+        doubt = "data changed while it was read, or an earlier release took the digest"
+        raise Undetermined(f"{sentence}, but {doubt}: {'; '.join(found.differences)}")
     if not found.equal:
         raise CheckFailed(f"{sentence}: {'; '.join(found.differences)}")

@@ -26,8 +26,6 @@ PURPOSE = "files for scratch servers"
 FREE_SECONDS, POLL_SECONDS = 10.0, 0.2
 """A container that is being removed holds its volume for a moment longer."""
 
-__all__ = ["Report"]  # TRANSITION
-
 
 @contextmanager
 def extracted(

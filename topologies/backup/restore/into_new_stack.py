@@ -8,7 +8,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
-from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.into_running_stack import restore
 from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import NOT_EMPTY, close_empty_volume, open_nodes
@@ -45,7 +44,7 @@ def restore_new_stack(access: Access, source: Mapping[str, str], report: Report)
     """
     settings = BackupSettings(repository=source["repository"], ca=access.inventory.declared.backup.ca)
     backups = StackBackups(source["stack"], settings, access)
-    manifest: Manifest = run_job(backups, Show(source["backup"], to_restore=True))
+    manifest = run_job(backups, Show(source["backup"], to_restore=True))
     try:
         restored = restore(backups, access, manifest, replace=False, report=report, within_up=True)
     except HoldsData as error:
