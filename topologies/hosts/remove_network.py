@@ -8,10 +8,12 @@ from docker.errors import APIError, NotFound
 
 from topologies.errors import ToolkitError
 
-IN_USE = "has active endpoints"
+IN_USE = ("has active endpoints", "network is being used")
+"""As Docker and Podman say it."""
 
 MONITORING = "redis-topologies.monitoring"
-"""Label of the container that watches all stacks. It must not keep a network, and cannot start with one that is gone."""
+GUESTS = (MONITORING, "redis-topologies.relay.number")
+"""Labels of our containers that join the networks of stacks. They must not keep one, and cannot start with one that is gone."""
 
 
 class NetworkInUse(ToolkitError):
@@ -31,14 +33,15 @@ class NetworkInUse(ToolkitError):
 def remove_network(client: Any, network_id: str) -> None:
     """Remove a network unless it is gone already; the caller has checked its labels. Raises NetworkInUse or APIError."""
     try:
-        for guest in client.api.containers(all=True, filters={"network": network_id, "label": MONITORING}):
+        filters = ({"network": network_id, "label": label} for label in GUESTS)
+        for guest in (found for wanted in filters for found in client.api.containers(all=True, filters=wanted)):
             with contextlib.suppress(NotFound):
                 client.api.disconnect_container_from_network(guest["Id"], network_id, force=True)
         client.api.remove_network(network_id)
     except NotFound:
         return
     except APIError as error:
-        if IN_USE not in str(error.explanation):
+        if not any(words in str(error.explanation) for words in IN_USE):
             raise
         name = client.api.inspect_network(network_id)["Name"]  # its own list of containers may have some that are gone
         attached = client.api.containers(filters={"network": network_id})
