@@ -148,10 +148,6 @@ def _own_problems(facts: HostFacts, plan: Plan) -> Iterator[HostProblem]:
     if needed > facts.memory_bytes:
         text = f"its nodes may use {format_bytes(needed)}, but it has {format_bytes(facts.memory_bytes)}"
         yield HostProblem(name, text, "lower memory.maxmemory, or add hosts")
-    if not facts.has_image:
-        yield HostProblem(
-            name, f"it lacks the image {plan.image}", f"`redis-topologies up --stack {plan.stack}` copies or pulls it"
-        )
 
 
 def _identities(answering: Sequence[HostFacts], plan: Plan) -> Iterator[HostProblem]:

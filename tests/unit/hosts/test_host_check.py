@@ -33,7 +33,6 @@ def test_hosts_that_are_ready_have_no_problem() -> None:
         ({"version": "19.3.1"}, "a: its Docker engine is 19.3.1"),
         ({"clock_seconds": -90.0}, "a: its clock differs by -90 s from this machine's"),
         ({"memory_bytes": 1024**3}, "a: its nodes may use 1.6 GiB, but it has 1.0 GiB"),
-        ({"has_image": False}, "a: it lacks the image redis-topologies/node:redis-8.0"),
         ({"blocked": {"b": ("TCP 7946", "UDP 4789", LARGE)}}, "a: it cannot reach b at TCP 7946, UDP 4789"),
         ({"blocked": {"b": (LARGE,)}}, "a: packets of 1,500 bytes to b get lost, so large values will"),
         ({"has_address": False}, "a: 10.0.0.1 is not an address of this machine"),
