@@ -11,6 +11,7 @@ from typing import Any
 from docker.errors import APIError, NotFound
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.hosts.deployed_image import deployed_image_id
 from topologies.hosts.stack_engines import StackEngines
 from topologies.stack.inventory import Inventory, NodeEntry
 
@@ -48,7 +49,7 @@ class Containers:
     """The containers of one stack, on all its Docker hosts. All errors are Unreachable or CheckFailed."""
 
     def __init__(self, inventory: Inventory) -> None:
-        self._stop_seconds = int(inventory.spec["limits"]["stop_timeout_seconds"])
+        self._stop_seconds = inventory.declared.limits.stop_timeout_seconds
         self.inventory = inventory
         self._restarts: dict[str, int] = {}
         self._engines = StackEngines(inventory, self._stop_seconds + ANSWER_SECONDS)
@@ -62,6 +63,10 @@ class Containers:
         except APIError as error:
             raise Unreachable(f"{node.container} cannot be inspected: {error.explanation or error}") from None
         return found
+
+    def image_id(self, node: NodeEntry) -> str:
+        """The id of the stack's image on the node's Docker host."""
+        return deployed_image_id(self._engines.of(node), self.inventory)
 
     def processor_share(self, node: NodeEntry) -> float | None:
         """Processor seconds per second that a node uses, measured for about a second; None when it does not run."""
