@@ -15,6 +15,7 @@ from docker.errors import DockerException, TLSParameterError
 from docker.utils import kwargs_from_env
 
 from topologies.errors import Unreachable
+from topologies.hosts import podman
 from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
 from topologies.spec.host_names import LOCAL_HOST
 
@@ -56,18 +57,43 @@ def is_without_engine() -> bool:
 
 
 class _Connection(docker.APIClient):
-    """Raises Unreachable when the engine stops answering; `address` is empty until it has answered."""
+    """Raises Unreachable when the engine stops answering; `address` is empty until it has answered.
+
+    Podman's answers are translated (`podman.py`).
+    """
 
     address = ""
+    is_podman = False
 
     def send(self, request: requests.PreparedRequest, **options: Any) -> requests.Response:
         try:
-            return super().send(request, **options)
+            response = super().send(request, **options)
         except requests.RequestException as error:
             if not self.address:
                 raise
             reason = f"no answer within {self.timeout} s" if isinstance(error, requests.ReadTimeout) else str(error)
             raise Unreachable(f"the Docker engine at {self.address} stopped answering: {reason}") from None
+        self.is_podman = podman.HEADER in response.headers
+        return response
+
+    def images(self, *arguments: Any, **options: Any) -> Any:
+        found = super().images(*arguments, **options)
+        return [podman.with_short_tags(image) for image in found] if self.is_podman and not options.get("quiet") else found
+
+    def inspect_container(self, container: Any) -> Any:
+        found = super().inspect_container(container)
+        return podman.as_docker_container(found, self._libpod(f"containers/{found['Id']}/json")) if self.is_podman else found
+
+    def networks(self, *arguments: Any, **options: Any) -> Any:
+        found = super().networks(*arguments, **options)
+        if not self.is_podman:
+            return found
+        own = {network["id"]: network for network in self._libpod("networks/json")}
+        return [podman.as_docker_network(network, own.get(network["Id"], {})) for network in found]
+
+    def _libpod(self, path: str) -> Any:
+        api: Any = self
+        return api._result(api._get(f"{self.base_url}/v4.0.0/libpod/{path}"), json=True)
 
 
 class _Client(docker.DockerClient):
