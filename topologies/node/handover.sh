@@ -60,11 +60,11 @@ LIST
     return 1
 }
 
-# True when all online replicas have the offset of this node; only useful while writes are paused. The replicas are asked themselves,
-# because this node knows their offsets with a delay of up to a second.
+# replicas_caught_up [ADDRESS]: true when that replica, or all online ones, have the offset of this node; only useful while writes are paused.
+# The replicas are asked themselves, because this node knows their offsets with a delay of up to a second.
 replicas_caught_up() {
     offset=$(me ROLE | sed -n 2p)
-    for address in $(online_replicas | cut -d ' ' -f 1); do
+    for address in ${1:-$(online_replicas | cut -d ' ' -f 1)}; do
         has=$(ask admin "$address" "$PORT" ROLE | sed -n 5p)
         [ "${has:-0}" -ge "$offset" ] || return 1
     done
@@ -201,7 +201,7 @@ release_endpoints() {
 hand_over_replication() {
     peers=$(shard_nodes)
     me CLIENT PAUSE $((HANDOVER_SECONDS * 1000)) WRITE >/dev/null
-    await replicas_caught_up || { me CLIENT UNPAUSE >/dev/null && return 1; }
+    await replicas_caught_up "$successor" || { me CLIENT UNPAUSE >/dev/null && return 1; }
     ask admin "$successor" "$PORT" REPLICAOF NO ONE >/dev/null
     await is_primary "$successor" || { say "$successor was not promoted" && me CLIENT UNPAUSE >/dev/null && return 1; }
     release_endpoints
