@@ -1,0 +1,147 @@
+"""Login with a password alone has the rights of `app`, while servers replay their append-only file with all rights."""
+
+import contextlib
+
+import pytest
+import redis
+
+from tests.live.faults import kill_servers
+from tests.live.harness import throw_away_stack
+from tests.smoke.checks import HANG_SECONDS
+from tests.waiting import wait_until
+from topologies.converge.closed_nodes import close_nodes, open_nodes
+from topologies.errors import ToolkitError
+from topologies.hosts.node_containers import Containers
+from topologies.servers.declared_users import restore_users
+from topologies.servers.node_connections import Link, endpoint, node_client
+
+pytestmark = pytest.mark.live
+
+SPEC = {"topology": "standalone", "password_only_login": True, "persistence": {"aof": {"fsync": "always"}}}
+ENGINES = [{"name": "redis", "version": "7.0"}, {"name": "valkey", "version": "9.1"}]
+COUNT = "for i = 1, 50000 do redis.call('INCR', 'counter') end"
+COPY = "redis.call('RESTORE', KEYS[2], 0, redis.call('DUMP', KEYS[1])); redis.call('SWAPDB', 1, 2)"
+
+
+def client_of(access, node="node-1"):
+    host, port = endpoint(access.inventory.node(node))
+    return redis.Redis.from_url(f"redis://:{access.credentials.password('app')}@{host}:{port}", protocol=2)
+
+
+def refusal(access, node="node-1"):
+    """Why a login with the password alone fails; empty when it works."""
+    try:
+        with client_of(access, node) as client:
+            client.ping()
+    except redis.RedisError as error:
+        return str(error)
+    return ""
+
+
+def assert_no_administrator(client):
+    for command in ("FLUSHALL", "RESTORE x 0 x", "SWAPDB 0 1", "CONFIG GET masterauth", "ACL LIST"):
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            client.execute_command(*command.split())
+
+
+@pytest.mark.parametrize("engine", ENGINES, ids=lambda engine: "-".join(engine.values()))
+def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(engine, tmp_path, pytestconfig):
+    with throw_away_stack("replay", {**SPEC, "engine": engine}, tmp_path, pytestconfig) as stack:
+        stack.up().ok()
+        access = stack.access()
+        node = access.inventory.nodes[0]
+        admin, link = node_client(access, node), Link(access, node)
+        for _ in range(20):  # a replay that takes long enough for the convergence to meet it
+            admin.eval(COUNT, 0)
+        admin.set("original", "value")
+        admin.pipeline().restore("by-transaction", 0, admin.dump("original")).set("beside", 1).execute()
+        admin.execute_command("COPY", "original", "swapped", "DB", 1)
+        admin.eval(COPY, 2, "original", "by-script")
+        assert admin.info("persistence")["aof_rewrites"] == 0
+        met = set()
+
+        def converging():
+            try:
+                restore_users(link, access)
+            except ToolkitError as error:
+                met.add("replay" if "is loading its data" in str(error) else "silence")
+            return refusal(access)
+
+        for stop, returned in (
+            (stack.container("node-1").restart, lambda: refusal(access)),
+            (lambda: kill_servers(stack, [node]), converging),
+        ):
+            stop()
+            wait_until("the login", returned, HANG_SECONDS, 0.01)
+            with client_of(access) as client:
+                assert client.mget("by-transaction", "beside", "by-script", "counter") == [b"value", b"1", b"value", b"1000000"]
+                assert_no_administrator(client)
+            assert node_client(access, node, db=2).get("swapped") == b"value"
+        assert "replay" in met
+
+
+@pytest.mark.full
+class TestSentinel:
+    """The tests share one stack and run in order."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def stack(cls, tmp_path_factory, pytestconfig):
+        spec = {"topology": "sentinel", "replicas": 1, "memory": {"maxmemory": "64mb"}}
+        with throw_away_stack("password", spec, tmp_path_factory.mktemp("password"), pytestconfig) as made:
+            made.up().ok()
+            yield made
+
+    def test_it_is_turned_on_without_a_restart_at_nodes_and_sentinels(self, stack):
+        access, started = stack.access(), stack.container("node-1").attrs["State"]["StartedAt"]
+        assert all(refusal(access, node.name) for node in access.inventory.nodes)
+        stack.configure(password_only_login="true")
+        stack.up().ok()
+        assert stack.container("node-1").attrs["State"]["StartedAt"] == started
+        assert not any(refusal(access, node.name) for node in access.inventory.nodes)
+        assert stack.script("connection", "--url").ok().output.startswith("redis+sentinel://:")
+        assert_no_administrator(client_of(access))
+        sentinel = client_of(access, "sentinel-1")
+        assert sentinel.sentinel_get_master_addr_by_name("main")
+        with pytest.raises(redis.exceptions.NoPermissionError):
+            sentinel.sentinel_failover("main")
+        stack.script("verify").ok()
+
+    def test_a_node_that_is_closed_for_a_restore_refuses_it_also_after_a_restart(self, stack):
+        access = stack.access()
+        containers, nodes = Containers(access.inventory), access.inventory.data_nodes
+        close_nodes(access, containers, nodes, "backup")
+        assert all(refusal(access, node.name) for node in nodes)
+        stack.container("node-2").restart()
+
+        def not_following():
+            with contextlib.suppress(redis.RedisError):
+                if node_client(access, nodes[1]).info("replication")["master_link_status"] == "up":
+                    return ""
+            return "no link"
+
+        wait_until("node-2 to follow", not_following, HANG_SECONDS)
+        assert "invalid username-password" in refusal(access, "node-2")
+        open_nodes(access, containers, nodes)
+        assert not any(refusal(access, node.name) for node in nodes)
+
+    def test_a_rotation_replaces_its_password_and_keeps_its_connections(self, stack):
+        former = stack.access()
+        with client_of(former) as client:
+            connection = client.client_id()
+            stack.script("rotate", "passwords", "--user", "app", "--grace", "0s").ok()
+            assert client.client_id() == connection
+        access = stack.access()
+        assert all(refusal(former, node.name) and not refusal(access, node.name) for node in access.inventory.nodes)
+
+    def test_it_is_turned_off_for_open_connections_too(self, stack):
+        access = stack.access()
+        with client_of(access) as client:
+            assert client.ping()
+            stack.configure(password_only_login="false")
+            stack.up().ok()
+            with pytest.raises(redis.ConnectionError):
+                client.ping()
+        stack.container("node-2").restart()
+        stack.wait_healthy(access, HANG_SECONDS)
+        assert all(refusal(access, node.name) for node in access.inventory.nodes)
