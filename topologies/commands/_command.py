@@ -4,6 +4,7 @@ A script defines a function with typer's annotations and ends with `run(function
 error that the user can solve gives one message without a traceback, and an exit code of `topologies/errors.py`.
 """
 
+import logging
 import os
 import signal
 import sys
@@ -15,10 +16,13 @@ from typing import Annotated, Any, NoReturn
 
 import typer
 
+from topologies.commands._docker_context import use_docker_context
+from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
 from topologies.errors import ExitCode, ToolkitError
+from topologies.paths import state_folder
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import SAVE
@@ -28,6 +32,8 @@ from topologies.stack.stack import Stack
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""
 HELP_OPTIONS = {"help_option_names": ["-h", "--help"]}
+
+log = logging.getLogger(__name__)
 
 
 def project_options(context: typer.Context) -> ProjectOptions:
@@ -97,10 +103,14 @@ def _remember(context: Any, option: Any, value: str | None) -> None:
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
     """Run a script's function, or an app with several commands, and end the process with its exit code."""
     tolerate_any_locale()
+    start_log(state_folder() / "log" / "redis-topologies.log", sys.argv[1:])
+    use_docker_context()
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is not signal.SIG_IGN:  # as `nohup` wants it
             signal.signal(number, _interrupt)
-    raise SystemExit(exit_code(command, sys.argv[1:], Path(sys.argv[0]).name))
+    code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name)
+    log.info("exit code %d", code)
+    raise SystemExit(code)
 
 
 def _interrupt(number: int, _frame: FrameType | None) -> None:
@@ -112,10 +122,12 @@ def _interrupt(number: int, _frame: FrameType | None) -> None:
 
 def exit_code(command: Callable[..., Any] | typer.Typer, arguments: Sequence[str], name: str = "script") -> int:
     """Run a command; returns its exit code, and prints one message to stderr after an error."""
+    set_verbose(False)
     try:
         ended = _invoke(_app(command), arguments, name)
         sys.stdout.flush()
     except ToolkitError as error:
+        log.error("%s: %s", type(error).__name__, error)
         return _report(str(error), error.exit_code)
     except typer.TyperException as error:
         message = error.format_message().rstrip(".")
@@ -129,8 +141,9 @@ def exit_code(command: Callable[..., Any] | typer.Typer, arguments: Sequence[str
     except (KeyboardInterrupt, typer.Abort):
         return _report("interrupted", ExitCode.INTERRUPTED)
     except Exception as error:
-        kind = type(error).__name__
-        return _report(f"{name} failed: {kind}: {error}\nRun it again with {DEBUG}=1 to see where.", ExitCode.BROKEN)
+        log.exception("unexpected error")
+        where = f"The traceback is in {file}" if (file := log_file()) else f"Run it again with {DEBUG}=1 to see where."
+        return _report(f"{name} failed: {type(error).__name__}: {masked(str(error))}\n{where}", ExitCode.BROKEN)
     return ended
 
 
@@ -142,9 +155,10 @@ def new_app(**options: Any) -> typer.Typer:
 
 
 def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
-    """What typer runs, with the options for stacks of other projects."""
+    """What typer runs, with -v and the options for stacks of other projects."""
     found = typer.main.get_command(_app(command))
     _add_project_options(found)
+    add_verbose_option(found)
     return found
 
 

@@ -5,6 +5,7 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import NameOption, new_app, project_of, project_options
+from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import deployed_from, spec_argument
 from topologies.provision.take_down import Data, take_down, take_down_program
 from topologies.stack.find_project import project_for_files
@@ -19,8 +20,8 @@ def main(
     stack: NameOption = None,
     data: Annotated[Data, typer.Option(help="What becomes of the data volumes.")] = "keep",
 ) -> int:
-    """Take a stack down; FILE names it by its spec. Other options go to `pulumi destroy`."""
-    file, options = spec_argument(context.args)
+    """Take a stack down; FILE names it by its spec. -v shows Pulumi's own output; other options go to `pulumi destroy`."""
+    file, options = spec_argument(take_verbose(context.args))
     if file:
         return take_down(deployed_from(project_for_files(project_options(context)), file, stack), data, options)
     project = project_of(context, stack)

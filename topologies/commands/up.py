@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import NameOption, new_app, project_of, project_options
+from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.provision.bring_up import bring_up
@@ -30,10 +31,11 @@ def main(
     """Create a stack from the spec in FILE, or bring it to what is declared. Other options go to `pulumi up`.
 
     The stack is named after the file, unless --stack gives a name. In your own Pulumi program, all its stacks are updated.
+    With -v, or an option such as --diff, Pulumi's own output takes the place of the progress.
     """
     changes = {**dict.fromkeys(unset or ()), **overrides_of(settings or [])}
     refuse_secrets(changes, stack)
-    file, options = spec_argument(context.args)
+    file, options = spec_argument(take_verbose(context.args))
     if file:
         target = stack_of_file(project_for_files(project_options(context)), file, stack)
         return bring_up(target, options, changes, Path(file).resolve(), may_switch_file=stack is not None)
