@@ -37,6 +37,7 @@ GROUPS = {
         "cli": Listed("Open redis-cli or valkey-cli on a node.", ("--stack cluster", "--stack cluster INFO replication")),
     },
     "Observe": {
+        "ls": Listed("List all stacks with their verdict.", ("--json",)),
         "status": Listed("Show every node as it is now, and a verdict.", ("--stack cluster", "--stack cache --project ~/shop")),
         "logs": Listed("Show the logs of the nodes.", ("--stack cluster", "node-1-1 --stack cluster --follow")),
         "console": Listed("Print the address of the live page.", ("--json",)),

@@ -1,0 +1,72 @@
+"""`ls` shows every stack, whatever is wrong with one of them."""
+
+import json
+from contextlib import nullcontext
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from tests.unit.observations import formed, inventory_of, observed, silent
+from topologies.commands import ls
+from topologies.commands._command import exit_code
+from topologies.errors import Unreachable
+from topologies.health.verdict import verdict
+from topologies.pulumi_cli.failures import NoStack
+
+INVENTORY = inventory_of("cluster")
+
+
+def stack(name, outputs=("inventory",), error=None, silent_nodes=()):
+    def read():
+        if error:
+            raise error
+        return outputs
+
+    seen = observed(INVENTORY, formed(INVENTORY) | {node: silent(node) for node in silent_nodes})
+    access = SimpleNamespace(inventory=INVENTORY, seen=seen)
+    return SimpleNamespace(name=name, project=SimpleNamespace(folder=Path("/srv")), outputs=read, access=lambda: access)
+
+
+STACKS = {
+    "ok": stack("a"),
+    "degraded": stack("b", silent_nodes=["node-1-2"]),
+    "taken down": stack("c", outputs=()),
+    "removed": stack("d", error=NoStack("gone")),
+    "unreadable": stack("e", error=Unreachable("wrong passphrase")),
+}
+
+
+@pytest.fixture
+def listed(monkeypatch, capsys):
+    def run(kinds, *options):
+        project = SimpleNamespace(stacks=lambda: [STACKS[kind] for kind in reversed(kinds)])
+        for finder in ("find_project", "project_for_files"):
+            monkeypatch.setattr(ls, finder, lambda: project)
+        return exit_code(ls.main, options), capsys.readouterr().out
+
+    monkeypatch.setattr(ls, "noted_programs", dict)
+    monkeypatch.setattr(ls, "Fleet", nullcontext)
+    monkeypatch.setattr(ls, "look", lambda access, _inventory: access.seen)
+    monkeypatch.setattr(ls, "judge", lambda _fleet, _access, seen: verdict(seen, INVENTORY))
+    return run
+
+
+def test_every_stack_has_one_row_with_its_verdict(listed):
+    rows = json.loads(listed(list(STACKS), "--json")[1])
+    assert [(row["stack"], row["state"], row["nodes"]) for row in rows] == [
+        ("a", "ok", 6), ("b", "degraded", 6), ("c", "not up", 0), ("d", "not up", 0), ("e", "unknown", 0)
+    ]  # fmt: skip
+    assert "unknown: wrong passphrase" in listed(list(STACKS))[1]
+
+
+@pytest.mark.parametrize(
+    ("kinds", "code"), [([], 0), (["ok", "taken down"], 0), (["ok", "unreadable"], 20), (["degraded", "unreadable"], 10)]
+)
+def test_the_exit_code_is_that_of_the_worst_stack_that_is_up(listed, kinds, code):
+    assert listed(kinds)[0] == code
+
+
+def test_without_stacks_it_says_how_to_begin(listed):
+    assert "redis-topologies init" in listed([])[1]
+    assert json.loads(listed([], "--json")[1]) == []

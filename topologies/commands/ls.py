@@ -1,0 +1,102 @@
+"""Lists all stacks with their verdict."""
+
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass, replace
+
+from docker.errors import DockerException
+from rich.table import Table
+from rich.text import Text
+
+from topologies.commands._command import JsonOption, make_console, print_json
+from topologies.commands.status import COLOURS, judge
+from topologies.errors import ExitCode, ToolkitError, UsageError
+from topologies.health.observation import look
+from topologies.health.problem_types import StackState
+from topologies.pulumi_cli.failures import NoStack
+from topologies.servers.node_connections import Fleet
+from topologies.stack.find_project import find_project, project_for_files
+from topologies.stack.program_project import noted_programs
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
+
+NOT_UP = "not up"
+AT_ONCE = 4
+
+
+@dataclass(frozen=True)
+class Row:
+    """`source` is the spec file, or the folder of a Pulumi program. `state` is that of `status`, or NOT_UP."""
+
+    stack: str
+    source: str
+    state: str = NOT_UP
+    verdict: str = NOT_UP
+    topology: str | None = None
+    engine: str | None = None
+    nodes: int = 0
+
+
+def main(as_json: JsonOption = False) -> ExitCode:
+    """List the stacks from spec files, and those of Pulumi programs: the one here, and all that a command has worked on.
+
+    Ends with 10 when a stack that is up is degraded or down, and with 20 when the state of one is unknown.
+    """
+    stacks, unreadable = known_stacks()
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        rows = [*pool.map(row_of, stacks), *unreadable]
+    if as_json:
+        print_json([asdict(row) for row in rows])
+    elif rows:
+        make_console().print(table(rows))
+    else:
+        print("there is no stack yet; `redis-topologies init shop` writes a spec for one")
+    states = {row.state for row in rows}
+    if states & {StackState.DEGRADED, StackState.DOWN}:
+        return ExitCode.MISSED
+    return ExitCode.UNKNOWN if StackState.UNKNOWN in states else ExitCode.OK
+
+
+def known_stacks() -> tuple[list[Stack], list[Row]]:
+    """The stacks by name, and a row for the program in this folder if its stacks cannot be read."""
+    stacks: dict[str, Stack] = {name: program.by_full_name(name) for name, program in noted_programs().items()}
+    unreadable = []
+    for find in (find_project, project_for_files):
+        try:
+            project = find()
+        except UsageError:  # the folder or the environment points to the other kind of project
+            continue
+        try:
+            stacks |= {stack.name: stack for stack in project.stacks()}
+        except ToolkitError as error:
+            unreadable.append(Row("", str(project.folder), StackState.UNKNOWN, f"unknown: {error}"))
+    return [stacks[name] for name in sorted(stacks)], unreadable
+
+
+def row_of(stack: Stack) -> Row:
+    """A stack that cannot be read is unknown, and does not hide the others."""
+    row = Row(stack.name, "")
+    try:
+        row = replace(row, source=str(stack.spec_file() if isinstance(stack, SpecStack) else stack.project.folder))
+        if "inventory" not in stack.outputs():
+            return row
+        access = stack.access()
+        inventory, engine = access.inventory, access.inventory.engine
+        row = replace(row, topology=inventory.topology, engine=f"{engine.name} {engine.version}", nodes=len(inventory.nodes))
+        with Fleet(access) as fleet:
+            verdict = judge(fleet, access, look(fleet, inventory))
+    except NoStack:
+        return row
+    except (ToolkitError, DockerException) as error:
+        return replace(row, state=StackState.UNKNOWN, verdict=f"unknown: {error}")
+    return replace(row, state=verdict.state, verdict=verdict.line)
+
+
+def table(rows: list[Row]) -> Table:
+    shown = Table(box=None, pad_edge=False, header_style="bold")
+    for name in ("stack", "topology", "engine", "nodes"):
+        shown.add_column(name, no_wrap=True)
+    shown.add_column("verdict", overflow="fold")
+    for row in rows:
+        verdict = Text(row.verdict, style="dim" if row.state == NOT_UP else COLOURS[StackState(row.state)])
+        shown.add_row(row.stack or row.source, row.topology, row.engine, str(row.nodes or ""), verdict)
+    return shown
