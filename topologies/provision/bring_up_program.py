@@ -11,6 +11,7 @@ from topologies.hosts.docker_client import docker_client
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import StackState, finish_pending, parse_state, remove_unknown
 from topologies.provision.update_hosts import clean_former_places, clean_newcomers, leave_out_silent_hosts, report_absent
+from topologies.provision.update_progress import directions
 from topologies.pulumi_cli.processes import end_orphaned_plugins
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.absent_hosts import absent_hosts
@@ -39,7 +40,18 @@ def bring_up_program(
             home.release_stale_locks(stack)
         if changes:
             _override(target, changes)
-        return _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
+        code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
+    if code == ExitCode.OK and not any(option.startswith((*OTHER_STACK, "--json", "-j")) for option in options):
+        _report_addresses(project)
+    return code
+
+
+def _report_addresses(project: ProgramProject) -> None:
+    try:
+        for stack in project.stacks():
+            _report(directions(stack))
+    except ToolkitError as error:  # Pulumi may have asked for a passphrase that this process does not have
+        _report(f"the update has succeeded, but the addresses cannot be shown: {error}")
 
 
 def _deployed_state(home: PulumiStack, options: Sequence[str]) -> StackState:

@@ -23,6 +23,7 @@ from topologies.hosts.volume_files import VOLUME_READER
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.parameter_trial import PARAMETER_TRIAL
+from topologies.provision.update_progress import run_update
 from topologies.pulumi_cli.processes import end_orphaned_plugins
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import HostSpec
@@ -201,9 +202,9 @@ def finish_pending(home: PulumiStack, state: StackState, prefix: str = "") -> St
 
 
 def refresh(home: PulumiStack, options: Sequence[str]) -> None:
-    """Run `pulumi refresh` on the user's terminal, without questions. Raises ToolkitError when it fails."""
+    """Run `pulumi refresh`, showing only problems. Raises ToolkitError when it fails."""
     arguments = ["refresh", "--yes", "--skip-preview", "--non-interactive", "--suppress-outputs", *options]
-    code = home.run_in_terminal(arguments)
+    code = run_update(home, arguments, lambda _line: None)
     if code == ExitCode.INTERRUPTED:
         raise KeyboardInterrupt
     if code != ExitCode.OK:

@@ -32,6 +32,7 @@ from topologies.provision.recovery import (
     remove_unknown,
     volumes_of,
 )
+from topologies.provision.update_progress import run_update
 from topologies.servers.node_connections import Fleet
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import kept
@@ -68,7 +69,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
             if data == "keep":
                 _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
                 kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
-            code = home.run_in_terminal(["destroy", "--yes", *options])
+            code = run_update(home, ["destroy", "--yes", *options], lambda line: print(f"down: {line}", flush=True))
             if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, {stack: None}):
                 code = ExitCode.OK
             if finish(code, "down", stack.name) != ExitCode.OK or PREVIEW_ONLY in options:

@@ -1,11 +1,20 @@
 """Tells what `up` and `down` are doing in the user's words: nodes and slots, not Pulumi's resources."""
 
+import logging
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import IO, Any
+from urllib.parse import quote
 
+from topologies.monitoring.shared_container import page_directions
 from topologies.progress import Report
 from topologies.pulumi_cli.events import Event, followed, parse_event
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.connection_variables import url_of
+from topologies.stack.stack import Stack
+
+log = logging.getLogger(__name__)
 
 DISPLAY_OPTIONS = (
     "--debug", "--diff", "--help", "--json", "--logflow", "--logtostderr", "--preview-only", "--show-", "--skip-preview=false",
@@ -32,6 +41,26 @@ STEPS = {
 SUBJECTS = {"Container": "{name}: ", "Gate": "{name}: ", "Volume": "volume {name}: ", "Network": "network: "}
 """What an error is about. Errors of other resources say that themselves."""
 PROVIDER_PREFIX = "Exception calling application: "
+NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
+
+
+def run_update(home: PulumiStack, arguments: Sequence[str], report: Report, variables: Mapping[str, str] | None = None) -> int:
+    """Run `up`, `destroy` or `refresh` without questions; returns one of our exit codes. Problems go to stderr."""
+    if asks_for_pulumi_output(arguments):
+        return home.run_in_terminal(arguments, variables)
+    with shown_progress(report, lambda text: print(text, file=sys.stderr, flush=True)) as events:
+        return home.run_in_terminal([*arguments, "--skip-preview", "--json"], variables, events)
+
+
+def directions(stack: Stack) -> str:
+    """The last lines of `up`: the address without its password, and the next commands."""
+    connection = stack.connection()
+    rows = {
+        "address": url_of(connection, "host").replace(f":{quote(connection['password'], safe='')}@", ":***@"),
+        **({"live page": page_directions()} if stack.access().inventory.declared.monitoring is not None else {}),
+        **{purpose: f"redis-topologies {command} --stack {stack}" for purpose, command in NEXT_COMMANDS.items()},
+    }
+    return "\n".join((f"stack {stack} is up", *(f"  {name:<15}{text}" for name, text in rows.items())))
 
 
 def asks_for_pulumi_output(options: Sequence[str]) -> bool:
@@ -48,6 +77,7 @@ def shown_progress(report: Report, report_problem: Report) -> Iterator[IO[str]]:
             if line.strip() and not line.startswith('{"'):  # a kill may cut off an event, with a password in it
                 report_problem(line)
         elif text := describe(event):
+            log.info("%s", text)
             (report if event.get("diagnosticEvent", {}).get("severity", "info") == "info" else report_problem)(text)
 
     with followed(show) as file:

@@ -24,8 +24,8 @@ def event_file() -> IO[str]:
     Not a pipe: an update goes on when this process is killed, and its next line would end it.
     """
     if hasattr(os, "memfd_create"):
-        return os.fdopen(os.memfd_create("pulumi-events"), "w+", errors="replace")
-    return TemporaryFile("w+", errors="replace")
+        return os.fdopen(os.memfd_create("pulumi-events"), "w+", encoding="utf-8", errors="replace")
+    return TemporaryFile("w+", encoding="utf-8", errors="replace")
 
 
 def parse_event(line: str) -> Event | None:

@@ -4,7 +4,6 @@ It runs the command line, with JSON output. Pulumi's Automation API runs the sam
 the outputs of a stack take 2.2 s of CPU time instead of 0.5 s. It also cannot limit or interrupt a command.
 """
 
-import json
 import logging
 import os
 import shutil
@@ -16,11 +15,11 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from tempfile import TemporaryFile
 from typing import IO, Any
 
 from topologies.errors import ToolkitError, Unreachable
 from topologies.pulumi_cli.backend import backend_folder, backend_url, project_settings, without_login
+from topologies.pulumi_cli.events import Event, event_file, parse_event
 from topologies.pulumi_cli.failures import error_of
 from topologies.pulumi_cli.install import provide_pulumi
 from topologies.pulumi_cli.terminal import exit_code, run_visibly
@@ -127,29 +126,15 @@ class Workspace:
         return exit_code(code)
 
 
-def events_in(text: str) -> Iterable[Mapping[str, Any]]:
-    for line in text.splitlines():
-        if line.startswith("{"):
-            try:
-                event = json.loads(line)
-            except ValueError:
-                continue
-            if isinstance(event, dict):
-                yield event
+def events_in(text: str) -> Iterable[Event]:
+    return filter(None, map(parse_event, text.splitlines()))
 
 
 @contextmanager
 def _output_files(command: str) -> Iterator[list[IO[str]]]:
-    """Files for the output of an update, which goes on when this process is killed: its next line would end it with a pipe.
-
-    None for other commands, whose output may be secret and never touches a disk.
-    """
+    """Files for the output of an update; see `event_file`. None for other commands, which write to pipes."""
     with ExitStack() as opened:
-        yield (
-            [opened.enter_context(TemporaryFile("w+", encoding="utf-8", errors="replace")) for _ in range(2)]
-            if command == "up"
-            else []
-        )
+        yield [opened.enter_context(event_file()) for _ in range(2)] if command == "up" else []
 
 
 def _whole_text(file: IO[str]) -> str:
