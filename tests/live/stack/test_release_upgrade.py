@@ -2,8 +2,6 @@
 
 import json
 import secrets
-import site
-import subprocess
 import sys
 import time
 from collections.abc import Callable
@@ -13,9 +11,10 @@ from typing import Any
 import pytest
 
 from tests.conftest import FIGURE
-from tests.live.harness import ROOT, Stack, build_image, engine, throw_away_stack
+from tests.live.harness import ROOT, build_image, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
 from tests.live.programs import Program, own_backend, removed_at_the_end
+from tests.live.releases import check_out, up_with
 from tests.waiting import wait_until
 from topologies.stack.inventory import Access, parse_access
 
@@ -32,18 +31,6 @@ pulumi.export("inventory", cache.inventory)
 pulumi.export("credentials", cache.credentials)
 """
 ARCHIVE_SECONDS = 120
-
-
-def check_out(commit: str, folder: Path) -> Path:
-    """A checkout of a release. It uses the packages that are installed here, but not this package."""
-    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
-    if archive.returncode != 0:
-        pytest.skip(f"this clone does not have commit {commit}")
-    subprocess.run(["tar", "--extract"], cwd=folder, input=archive.stdout, check=True)
-    subprocess.run([sys.executable, "-m", "venv", "--without-pip", ".venv"], cwd=folder, check=True)
-    (packages,) = (folder / ".venv").glob("lib/python*/site-packages")
-    (packages / "packages.pth").write_text("\n".join((str(folder), *site.getsitepackages())))
-    return folder
 
 
 @pytest.fixture(scope="module")
@@ -69,15 +56,6 @@ def objects(stack: str) -> dict[str, Any]:
     return {**nodes, **volumes, **networks}
 
 
-def old_up(release: Path, stack: Stack) -> None:
-    """Create the stack with the previous release."""
-    settings = release / ".stacks" / stack.stack_file.name
-    settings.parent.mkdir(exist_ok=True)
-    settings.write_bytes(stack.stack_file.read_bytes())
-    options = ("--yes", "--skip-preview", "--non-interactive", "--stack", stack.name)
-    stack.pulumi("--cwd", str(release), "up", *options).ok()
-
-
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
 def test_the_previous_release_s_stacks_are_not_replaced(
     topology: str, previous_release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
@@ -85,7 +63,7 @@ def test_the_previous_release_s_stacks_are_not_replaced(
     spec = previous_release / "configs" / f"{topology}.yaml"
     with throw_away_stack(f"release-{topology}", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
-        old_up(previous_release, stack)
+        up_with(previous_release, stack)
         access, before = stack.access(), objects(stack.name)
         with Load(access, "during") as load:
             load.wait_for(200)
@@ -143,7 +121,7 @@ def assert_upgrade_keeps_everything(
 def test_a_checkout_s_stack_backup_and_archive_of_0_2(release_0_2: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     spec = {"topology": "cluster", "shards": 3, "replicas": 1, **ARCHIVED}
     with throw_away_stack("release-checkout", spec, tmp_path, pytestconfig) as stack:
-        old_up(release_0_2, stack)
+        up_with(release_0_2, stack)
         old, new = (command_of(root, Program(root, stack.name, stack.env), "--stack", stack.name) for root in (release_0_2, ROOT))
         assert_upgrade_keeps_everything(stack.access(), old, new, switch=lambda: None)
 

@@ -30,6 +30,9 @@ from topologies.drills.workloads.registry import GROUPS, WORKLOADS
 from topologies.errors import ExitCode
 from topologies.health.drift import Drift
 from topologies.health.verdict import verdict
+from topologies.hosts.host_check import HostFacts, HostProblem
+from topologies.migration.cut_over import Switch
+from topologies.migration.source_flows import Status
 from topologies.monitoring.alerts import ALERTS
 from topologies.paths import PACKAGE, PROJECT_FOLDER
 from topologies.plan import outputs
@@ -54,12 +57,19 @@ DOCUMENTED_NAMES = {
 }
 """What the docs and examples import, apart from the recipes."""
 NEEDS_OTHER_LIBRARY = {"limits_library"}
+PRINTED_CLASSES = {
+    "drift .drift[]": Drift,
+    "hosts check .hosts[]": HostFacts,
+    "hosts check .problems[]": HostProblem,
+    "migrate run ": Status,
+    "migrate cut-over ": Switch,
+}
 KEYED_BY_DATA = {"address_remap", "lost", "parameters", "per_topology", "spec", "unavailable", "users"}
 """JSON objects whose keys are data, or are covered as fields of the spec."""
 
 
 def public_surface() -> set[str]:
-    parts = (_commands, _make_targets, _spec_fields, _names, _metrics, _python_names, _json_keys, _stack_outputs)
+    parts = (_commands, _make_targets, _spec_fields, _names, _metrics, _python_names, _printed_keys, _stack_outputs)
     return {fact for part in parts for fact in part()}
 
 
@@ -166,25 +176,26 @@ def _calls(path: str, function: Callable[..., Any]) -> Iterator[str]:
             yield from (f"python {path}(..., {name}=)" for name in typing.get_args(parameter.annotation)[0].__annotations__)
 
 
-def _json_keys() -> Iterator[str]:
-    """Keys of `--json`, as far as they can be had without a running stack."""
+def _printed_keys() -> Iterator[str]:
+    """Keys of `--json`, as far as they can be had without a running stack; tests/live/stack/test_json_keys.py has the others."""
     for topology in TOPOLOGIES:
-        yield from _keys("json plan ", _printed("plan", str(PROJECT_FOLDER / "configs" / f"{topology}.yaml")))
-    yield from _keys("json plan ", _printed("plan", str(PROJECT_FOLDER / "configs" / "cluster.yaml"), "--set", "shards=0"))
-    yield from _keys("json drill list ", _printed("drill", "list"))
-    yield from _keys("json drill workloads ", _printed("drill", "workloads"))
+        yield from json_keys("json plan ", _printed("plan", str(PROJECT_FOLDER / "configs" / f"{topology}.yaml")))
+    yield from json_keys("json plan ", _printed("plan", str(PROJECT_FOLDER / "configs" / "cluster.yaml"), "--set", "shards=0"))
+    yield from json_keys("json drill list ", _printed("drill", "list"))
+    yield from json_keys("json drill workloads ", _printed("drill", "workloads"))
     inventory = inventory_of("cluster")
     observation = observed(inventory, formed(inventory) | {"node-1-2": silent("node-1-2")})
-    yield from _keys("json status ", status.data(observation, inventory, verdict(observation, inventory), ()))
-    yield from _keys("json advise ", advise.data(judged(shard(*USERS, *PAGES, key("cart:all", "hash", 50 * MIB)))))
-    yield from (f"json drift .drift[].{field.name}" for field in fields(Drift))
+    yield from json_keys("json status ", status.data(observation, inventory, verdict(observation, inventory), ()))
+    yield from json_keys("json advise ", advise.data(judged(shard(*USERS, *PAGES, key("cart:all", "hash", 50 * MIB)))))
+    for path, printed in PRINTED_CLASSES.items():
+        yield from (f"json {path}.{field.name}" for field in fields(printed))
 
 
 def _stack_outputs() -> Iterator[str]:
     for topology in TOPOLOGIES:
         plan = make_plan(Spec.model_validate({"topology": topology, "tls": "preferred"}), "shop", addressing(7), "0123456789ab")
-        yield from _keys("output inventory ", outputs.inventory(plan, "sha256:1", "8.0.2"))
-        yield from _keys(f"output connection of {topology} ", outputs.connection(plan, {"app": "secret"}))
+        yield from json_keys("output inventory ", outputs.inventory(plan, "sha256:1", "8.0.2"))
+        yield from json_keys(f"output connection of {topology} ", outputs.connection(plan, {"app": "secret"}))
 
 
 def _printed(*arguments: str) -> Any:
@@ -193,15 +204,17 @@ def _printed(*arguments: str) -> Any:
     return json.loads(output.getvalue())
 
 
-def _keys(path: str, data: Any) -> Iterator[str]:
+def json_keys(path: str, data: Any) -> Iterator[str]:
+    """The path of every key in JSON data."""
     if isinstance(data, dict):
-        for name, value in data.items():
+        for key, value in data.items():
+            name = "*" if path.endswith(".figures") or re.fullmatch(r"(node-)?[\d-]+", key) else key
             yield f"{path}.{name}"
             if name not in KEYED_BY_DATA:
-                yield from _keys(f"{path}.{name}", value)
+                yield from json_keys(f"{path}.{name}", value)
     elif isinstance(data, list | tuple):
         for item in data:
-            yield from _keys(f"{path}[]", item)
+            yield from json_keys(f"{path}[]", item)
 
 
 if __name__ == "__main__":

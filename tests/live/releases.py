@@ -1,0 +1,31 @@
+"""Earlier releases, from this clone's history."""
+
+import site
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.live.harness import ROOT, Stack
+
+
+def check_out(commit: str, folder: Path) -> Path:
+    """A checkout of a release. It uses the packages that are installed here, but not this package."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode != 0:
+        pytest.skip(f"this clone does not have commit {commit}")
+    subprocess.run(["tar", "--extract"], cwd=folder, input=archive.stdout, check=True)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", ".venv"], cwd=folder, check=True)
+    (packages,) = (folder / ".venv").glob("lib/python*/site-packages")
+    (packages / "packages.pth").write_text("\n".join((str(folder), *site.getsitepackages())))
+    return folder
+
+
+def up_with(release: Path, stack: Stack) -> None:
+    """Create the stack with the checkout of a release."""
+    settings = release / ".stacks" / stack.stack_file.name
+    settings.parent.mkdir(exist_ok=True)
+    settings.write_bytes(stack.stack_file.read_bytes())
+    options = ("--yes", "--skip-preview", "--non-interactive", "--stack", stack.name)
+    stack.pulumi("--cwd", str(release), "up", *options).ok()
