@@ -73,6 +73,11 @@ GROUPS = {
         "drill": Listed(
             "Break a running stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")
         ),
+        "run": Listed(
+            "Run your tests against a sandbox, with faults.",
+            ("shop.yaml -- npm test", "sentinel --fault crash-primary -- pytest"),
+        ),
+        "demo": Listed("Crash a sandbox under load, and see the report.", ("--topology sentinel",)),
         "benchmark": Listed("Measure what a stack can do.", ("--stack cluster",)),
     },
 }

@@ -36,7 +36,7 @@ def test_examples_use_options_that_exist(name: str, example: str) -> None:
     command = load(name)
     commands = (command, *getattr(command, "commands", {}).values())
     known = {option for one in commands for param in one.params for option in param.opts}
-    assert {word for word in shlex.split(example) if word.startswith("--")} <= known | {"--help"}
+    assert {word for word in shlex.split(example) if word.startswith("--")} <= known | {"--help", "--"}
 
 
 @pytest.mark.parametrize(("line", "found"), [("sta", "status"), ("status --st", "--stack"), ("drill r", "run"), ("sta --st", "")])

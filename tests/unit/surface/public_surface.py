@@ -54,6 +54,7 @@ DOCUMENTED_NAMES = {
     "topologies.servers.application_client": ("application_client",),
     "topologies.servers.cluster_client": ("MappedCluster",),
     "topologies.stack.pulumi": ("load_access",),
+    "topologies.testing": ("sandbox", "Sandbox", "DockerUnavailable"),
 }
 """What the docs and examples import, apart from the recipes."""
 NEEDS_OTHER_LIBRARY = {"limits_library"}
