@@ -26,6 +26,7 @@ validation:
   links: {not_found: warn, anchors: warn, unrecognized_links: warn}
 nav:
   - Start: index.md
+  - Tutorial: tutorial.md
   - Design a stack:
       - Choose a topology: guide/choosing.md
       - Guarantees: guarantees.md
