@@ -7,8 +7,9 @@ from rich.table import Table
 
 from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.endpoint.probe import endpoint_problems
 from topologies.errors import ExitCode, Unreachable
-from topologies.health.container_drift import container_drift
+from topologies.health.container_drift import container_drift, endpoint_drift
 from topologies.health.drift import Drift, server_drift, shape_drift
 from topologies.health.examination import url_problems
 from topologies.health.observation import look
@@ -38,7 +39,8 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
         found = [
             *server_drift(fleet, access, seen),
             *container_drift(inventory),
-            *map(shape_drift, url_problems(seen, inventory)),
+            *endpoint_drift(inventory),
+            *map(shape_drift, (*url_problems(seen, inventory), *endpoint_problems(access, seen))),
         ]
     if problem := agent_problem(inventory):
         found.append(Drift("", "backup agent", "running", problem))

@@ -7,32 +7,37 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from topologies.byte_sizes import MIB
+from topologies.endpoint.container import MEMORY_MIB as ENDPOINT_MEMORY_MIB
+from topologies.hosts.container import NOBODY
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.spec.fields.stack import Spec
+from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Inventory, NodeEntry
 
 SET_BACK = ("memory", "restart policy", "networks")
 """Settings that can be changed on a running container, by hand and by the convergence."""
 FIXED = ("user", "open files", "processes", "patience on stop", "published ports", "owner", "TLS")
 """Settings of the spec that only a new container can have, besides the image."""
+HARDENED = {
+    "state": "running",
+    "root file system": "read-only",
+    "privileged": "no",
+    "capabilities": "none",
+    "new privileges": "no",
+}
 
 
 def declared_container(inventory: Inventory, node: NodeEntry) -> dict[str, str]:
     """The settings that the spec declares for the container of `node`."""
-    spec = Spec.model_validate(inventory.spec)
+    spec = inventory.declared
     memory = SENTINEL_CONTAINER_LIMIT if node.is_sentinel else container_limit(spec)
     stays_down = spec.restart_policy == "never" and not node.is_sentinel
     ports = node.published or (((node.port, node.host_port),) if spec.network.publish else ())
     return {
-        "state": "running",
+        **HARDENED,
         "image": inventory.engine.image_id,
         "user": spec.engine.user or spec.engine.name,
-        "root file system": "read-only",
-        "privileged": "no",
-        "capabilities": "none",
-        "new privileges": "no",
         "memory": f"{-(-memory // MIB)} MB",
         "open files": str(spec.limits.files),
         "processes": str(spec.limits.processes),
@@ -43,6 +48,21 @@ def declared_container(inventory: Inventory, node: NodeEntry) -> dict[str, str]:
         "mounts": f"/config read-only, /data {node.volume}",
         "owner": inventory.owner,
         "TLS": "yes" if node.tls_port else "no",
+    }
+
+
+def declared_endpoint(inventory: Inventory, entry: EndpointEntry) -> dict[str, str]:
+    """The settings that the spec declares for the container of an endpoint."""
+    return {
+        **HARDENED,
+        "user": NOBODY,
+        "memory": f"{ENDPOINT_MEMORY_MIB} MB",
+        "open files": str(inventory.declared.limits.files),
+        "restart policy": "unless-stopped",
+        "published ports": _list(f"{entry.host}:{outside}->{inside}" for inside, outside in entry.published.items()),
+        "networks": f"{inventory.network.name} {entry.address}",
+        "mounts": "/config read-only",
+        "owner": inventory.owner,
     }
 
 

@@ -2,13 +2,16 @@
 
 from collections.abc import Collection, Iterator
 
-from docker.errors import APIError
+from docker.errors import APIError, NotFound
 
 from topologies.errors import Unreachable
-from topologies.health.container_comparison import declared_container, live_container
+from topologies.health.container_comparison import declared_container, declared_endpoint, live_container
 from topologies.health.drift import STATUS, Drift
+from topologies.health.problem_types import UP
+from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_containers import Containers
 from topologies.plan.nodes import LABEL_PREFIX
+from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Inventory, NodeEntry
 
 
@@ -22,6 +25,26 @@ def container_drift(inventory: Inventory, answering: Collection[str] | None = No
             yield from _drift_of(containers, node, is_answering=answering is not None)
         except (Unreachable, APIError) as error:
             yield Drift(node.name, "container", "as declared", f"not known: {error}", STATUS, is_known=False)
+
+
+def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
+    """Containers of endpoints that are not as the spec asks for them."""
+    for entry in inventory.endpoints:
+        try:
+            yield from _endpoint_drift(inventory, entry)
+        except NotFound:
+            yield Drift(entry.name, "container", entry.container, "missing")
+        except (Unreachable, APIError) as error:
+            yield Drift(entry.name, "container", "as declared", f"not known: {error}", STATUS, is_known=False)
+
+
+def _endpoint_drift(inventory: Inventory, entry: EndpointEntry) -> Iterator[Drift]:
+    """An endpoint holds no data, so a changed one is simply created again."""
+    live = live_container(docker_client(inventory.engine_address(entry.docker_host)).api.inspect_container(entry.container))
+    for fact, wanted in declared_endpoint(inventory, entry).items():
+        if live[fact] != wanted:
+            remedy = UP if fact == "state" else f"docker rm -f {entry.container} && {UP}"
+            yield Drift(entry.name, fact, wanted, live[fact], remedy)
 
 
 def _drift_of(containers: Containers, node: NodeEntry, is_answering: bool) -> Iterator[Drift]:

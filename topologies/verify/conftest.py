@@ -27,7 +27,14 @@ KEY_PREFIX = "verify:"
 """Prefix of all keys that the suite writes, before the process id; each test removes its own."""
 
 PARAMETERS = ("node", "data_node", "sentinel")
-OF_ALL_NODES = ("test_cluster.py", "test_sentinel.py", "test_replication.py", "test_one_primary.py", "test_clients.py")
+OF_ALL_NODES = (
+    "test_cluster.py",
+    "test_sentinel.py",
+    "test_replication.py",
+    "test_one_primary.py",
+    "test_clients.py",
+    "test_endpoint.py",
+)
 """How nodes work together. While a Docker host is down, they would tell that again for every node."""
 
 
@@ -75,6 +82,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
         "test_replication.py": inventory.replicas > 0,
         "test_one_primary.py": inventory.topology != "cluster",
         "test_backups.py": inventory.spec["backup"]["schedule"] is not None or inventory.spec["backup"]["point_in_time"],
+        "test_endpoint.py": bool(inventory.endpoints),
         "test_encryption.py": inventory.tls,
         "test_loopback.py": reads_this_machine() and inventory.spec["network"]["publish"] and not inventory.spec.get("hosts"),
         "test_hosts.py": bool(inventory.spec.get("hosts")),
