@@ -16,7 +16,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.observation import observe
 from topologies.stack.inventory import Access
-from topologies.verify.run_checks import Check, Collector, check_stack
+from topologies.verify.run_checks import CheckResult, Collector, check_stack
 
 MAX_FAILURES_SHOWN = 40
 
@@ -58,7 +58,7 @@ def show(console: Console, access: Access, collector: Collector, seconds: float)
     console.print(f"{verdict}: {passed} checks passed, {len(failures)} failed, in {seconds:.1f} s")
 
 
-def exit_code(checks: Iterable[Check]) -> ExitCode:
+def exit_code(checks: Iterable[CheckResult]) -> ExitCode:
     return ExitCode.OK if all(check.passed for check in checks) else ExitCode.MISSED
 
 

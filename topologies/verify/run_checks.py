@@ -21,7 +21,7 @@ INDEPENDENT = {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": "", "PYT
 
 
 @dataclass(frozen=True)
-class Check:
+class CheckResult:
     """The result of one check; `subject` is the node, user or command, and empty for the whole stack."""
 
     group: str
@@ -47,7 +47,7 @@ class Collector:
     """A pytest plugin that hands the stack to the checks, and collects their results."""
 
     access: Access | None = None
-    checks: list[Check] = field(default_factory=list)
+    checks: list[CheckResult] = field(default_factory=list)
     hints: list[str] = field(default_factory=list)
     broken: list[str] = field(default_factory=list)
     groups: dict[str, str] = field(default_factory=dict)
@@ -77,7 +77,7 @@ class Collector:
     def _add(self, report: pytest.TestReport, reason: str) -> None:
         sentence, _, subject = report.location[2].partition("[")
         self.checks.append(
-            Check(
+            CheckResult(
                 group=self.groups.get(report.nodeid, "?"),
                 sentence=sentence.rpartition(".")[2].removeprefix("test_").replace("_", " "),
                 subject=subject.removesuffix("]"),
