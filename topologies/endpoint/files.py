@@ -21,8 +21,9 @@ MAX_SENTINELS = 7
 HEAD = f"""\
 global
     log stdout format raw local0
-    # With one thread, no connection is routed while the primary changes.
+    # With one thread and no forced yield, no connection is routed while the primary changes.
     nbthread 1
+    tune.lua.forced-yield 1000000
     hard-stop-after 1s
     stats socket {SOCKETS}/runtime-api mode 600 level admin
     lua-load {FOLDER}/proxy.lua {FOLDER}

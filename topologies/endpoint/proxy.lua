@@ -14,10 +14,10 @@ local ATTACH_SECONDS = 3 -- a new primary gets connections when it accepts write
 local READER_GRACE_SECONDS = 1 -- a replica that only changes its primary keeps its connections
 local INFO = { "INFO", "replication", "persistence" }
 
-local settings, password, trusted
+local settings, settings_text, password, trusted
 local nodes, sentinels = {}, {} -- watches by address
 local route = { readers = {} } -- also the `primary` that keeps its connections, and the `writer` that gets new ones
-local waiting, turn = 0, 0
+local waiting, turn, last_change = 0, 0, 0
 
 local function read_file(path)
     local file = io.open(path)
@@ -36,8 +36,9 @@ end
 
 -- An update replaces the files one by one. What is missing or incomplete at that moment stays as it was.
 local function reload_settings()
-    local chunk = load(read_file(folder .. "/settings.lua") or "", "settings.lua", "t", {})
-    settings = chunk and chunk() or settings
+    local text = read_file(folder .. "/settings.lua")
+    local chunk = text and text ~= settings_text and load(text, "settings.lua", "t", {})
+    if chunk then settings, settings_text = chunk() or settings, text end
     password = read_file(settings.password_file) or password
 end
 
@@ -114,24 +115,26 @@ local function update()
 end
 
 -- A switchover demotes the former primary only when no endpoint names it any more (handover.py).
-local function poll(interval)
-    local now = Watch.now()
+local function announce_route()
     for _, node in pairs(nodes) do
         node:tell("endpoint:" .. (route.primary and route.primary.name or "-"))
-        if now - node.sent >= interval then node:ask(INFO) end
     end
-    for _, sentinel in pairs(sentinels) do
-        if now - sentinel.sent >= interval then sentinel:ask({ "SENTINEL", "get-master-addr-by-name", settings.service }) end
-    end
+end
+
+local function poll()
+    announce_route()
+    for _, node in pairs(nodes) do node:ask(INFO) end
+    for _, sentinel in pairs(sentinels) do sentinel:ask({ "SENTINEL", "get-master-addr-by-name", settings.service }) end
 end
 
 local function on_info(node, text)
     local before, info = node.info, routing.parse_info(text)
     node.info, node.asked, node.answered_on = info, node.sent, node.socket
-    local is_news = not before or before.role ~= info.role or before.master_host ~= info.master_host
-    if is_news then node.changed = Watch.now() end
+    if not before or before.role ~= info.role or before.master_host ~= info.master_host then
+        node.changed, last_change = Watch.now(), Watch.now()
+    end
     update()
-    poll(is_news and 0 or POLL_SECONDS)
+    if node.asked < last_change then poll() else announce_route() end -- answers from before a change may mislead
 end
 
 local function on_vote(sentinel, text)
@@ -141,7 +144,7 @@ local function on_vote(sentinel, text)
     sentinel.vote, sentinel.is_voter = vote, sentinel.is_voter or vote ~= nil
     if not is_news then return end
     update()
-    poll(0)
+    poll()
 end
 
 local function start_watch(address, server)
@@ -149,7 +152,7 @@ local function start_watch(address, server)
         local current = settings.servers[address]
         if current.is_declared or is_named(address) then return current.watched_at, password end
     end
-    local watch = Watch.start(server.name, login, server.is_sentinel and on_vote or on_info)
+    local watch = Watch.start(server.name, login, server.is_sentinel and on_vote or on_info, update)
     watch.address, watch.is_voter, watch.last_readable = address, server.is_declared, 0
     if server.is_sentinel then
         sentinels[address] = watch
@@ -187,19 +190,18 @@ core.register_init(function()
     for address, server in pairs(settings.servers) do start_watch(address, server) end
 end)
 
-core.register_task(function()
-    while true do
+local next_poll = 0
+Watch.forever(function()
+    if not route.writer or Watch.now() >= next_poll then
+        next_poll, waiting = Watch.now() + POLL_SECONDS, 0
         update()
-        poll(route.writer and POLL_SECONDS or 0)
-        waiting = 0
-        core.msleep(TICK_MS)
+        poll()
     end
+    core.msleep(TICK_MS)
 end)
 
-core.register_task(function()
-    while true do
-        reload_trust()
-        core.sleep(RELOAD_SECONDS)
-        reload_settings()
-    end
+Watch.forever(function()
+    reload_trust()
+    core.sleep(RELOAD_SECONDS)
+    reload_settings()
 end)

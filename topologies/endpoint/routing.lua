@@ -61,7 +61,7 @@ local function elected_by_sentinels(view)
     -- Losing the sentinels need not stop applications: if all nodes agree, nobody was promoted.
     local votes, is_complete = votes_of_nodes(view)
     found, most = leaders(view, votes)
-    if is_complete and most == #votes then return found[1] end
+    if is_complete and #found == 1 and most == #votes then return found[1] end
     return nil, "neither a majority of the sentinels nor all nodes name the same primary"
 end
 

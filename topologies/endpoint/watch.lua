@@ -6,7 +6,7 @@ local Watch = {}
 Watch.__index = Watch
 
 local TIMEOUT_SECONDS = 1
-local RETRY_MS, UNUSED_MS = 50, 250
+local RETRY_MS, UNUSED_MS = 50, 500
 
 local function encode(words)
     local parts = { "*" .. #words }
@@ -39,15 +39,21 @@ function Watch.now()
     return time.sec + time.usec / 1e6
 end
 
--- `login()` returns the addresses to try in turn and the password, or nothing while this server is of no interest.
--- `on_answer(watch, text)` is called for each answer.
-function Watch.start(name, login, on_answer)
-    local watch = setmetatable({ name = name, login = login, on_answer = on_answer, attempts = 0, sent = 0 }, Watch)
+-- Repeat `step` for ever. After an error HAProxy would go on with routes that nobody updates, so it exits and Docker restarts it.
+function Watch.forever(step)
     core.register_task(function()
-        while true do
-            local was_connected = watch:connect_and_read()
-            if not was_connected then core.msleep(watch.login() and RETRY_MS or UNUSED_MS) end
-        end
+        local _, problem = xpcall(function() while true do step() end end, debug.traceback)
+        io.stderr:write(problem, "\n")
+        os.exit(1)
+    end)
+end
+
+-- `login()` returns the addresses to try in turn and the password, or nothing while this server is of no interest.
+-- `on_answer(watch, text)` is called for each answer, `on_loss()` when a connection has ended.
+function Watch.start(name, login, on_answer, on_loss)
+    local watch = setmetatable({ name = name, login = login, on_answer = on_answer, attempts = 0, sent = 0 }, Watch)
+    Watch.forever(function()
+        if watch:connect_and_read() then on_loss() else core.msleep(login() and RETRY_MS or UNUSED_MS) end
     end)
     return watch
 end
