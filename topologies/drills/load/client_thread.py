@@ -227,8 +227,8 @@ class ClientThread(threading.Thread):
         if not self._settings.record:
             return
         lane, origin = self.lane, self._origin
-        connection = self._request.connection
-        node = "null" if connection is None else self._node_names.get((connection.host, connection.port), "null")
+        address = self._request.address
+        node = "null" if address is None else self._node_names.get(address, "null")
         tail = '"]' if error_name is None else f'","{error_name}"]'
         self.lines.append(
             f'["{letter}",{lane.client},{self._operation},{lane.lane},{value},{node},{start - origin},{end - start},'

@@ -1,11 +1,13 @@
 """redis-py clients as an application creates them: explicit time-outs, retries as declared, one client per thread."""
 
+from functools import partial
 from typing import Any
 
 import redis
 from redis.cluster import ClusterNode
 from redis.exceptions import RedisClusterException
 from redis.sentinel import MasterNotFoundError, Sentinel
+from redis.utils import str_if_bytes
 
 from topologies.drills.load.process_settings import ClientSettings, DataNode
 from topologies.servers.cluster_client import MappedCluster, as_connection_error
@@ -65,7 +67,18 @@ def connect(settings: ClientSettings, **options: Any) -> Client:
         )
         sentinel.settings = settings
         return sentinel.master_for(settings.service, **options)
+    if settings.discovery == "endpoint":
+        return open_client(settings.endpoint, redis_connect_func=partial(_log_in_and_note_node, settings), **options)
     return DirectClient(settings)
+
+
+def _log_in_and_note_node(settings: ClientSettings, connection: Any) -> None:
+    """The history names the node that answered. Behind an endpoint, only the node can tell; the client makes no use of it."""
+    connection.on_connect()
+    connection.send_command("CLIENT", "INFO")
+    fields = dict(word.split("=", 1) for word in str_if_bytes(connection.read_response()).split())
+    host, _, port = fields["laddr"].rpartition(":")
+    connection.node_address = reachable_address(settings, host, int(port))
 
 
 class _PrimaryByRole(Sentinel):

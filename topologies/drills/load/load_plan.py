@@ -6,11 +6,13 @@ from typing import Any
 
 from redis.crc import key_slot
 
+from topologies.drills.load.client_containers import CUT_OFF
 from topologies.drills.load.process_settings import ClientSettings, DataNode, Discovery, LaneSettings, Mode
 from topologies.drills.workloads.player import WorkloadSettings
 from topologies.errors import UsageError
 from topologies.plural import plural
 from topologies.servers.node_connections import address_remap, endpoint, inside_endpoint
+from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Access, Inventory
 
 KEY_PREFIX = "redis-topologies:drill"
@@ -136,9 +138,11 @@ def client_settings(
 ) -> ClientSettings:  # fmt: skip
     """Settings of one client process. Outside the stack's network it uses the published ports.
 
-    `clients` (default: all of `load`) send their share of the rate.
+    `clients` (default: all of `load`) send their share of the rate. They use the stack's endpoint, if it has one. Those that are
+    cut off with a primary could not reach that, so they go to the nodes.
     """
     inventory = access.inventory
+    proxy = _endpoint_for_clients(inventory) if side != CUT_OFF else None
 
     def address(name: str) -> tuple[str, int]:
         node = inventory.node(name)
@@ -146,7 +150,8 @@ def client_settings(
 
     return ClientSettings(
         run=run,
-        discovery=DISCOVERY.get(inventory.topology, "direct"),
+        discovery="endpoint" if proxy else DISCOVERY.get(inventory.topology, "direct"),
+        endpoint=proxy.reach("write", in_network) if proxy else ("", 0),
         nodes=tuple(DataNode(node.name, *address(node.name)) for node in inventory.data_nodes),
         username="app",
         password=access.credentials.password("app"),
@@ -172,10 +177,15 @@ def client_settings(
     )
 
 
+def _endpoint_for_clients(inventory: Inventory) -> EndpointEntry | None:
+    """The one on the Docker host that the drill spares."""
+    return next((entry for entry in inventory.endpoints if entry.docker_host == inventory.helper_host), None)
+
+
 def new_connection_settings(access: Access, in_network: bool) -> dict[str, Any]:
     """The fields of `ClientSettings` that may change while clients run, as plain data: passwords, certificates and ports."""
     settings = client_settings(access, Load(), "", {}, in_network).to_data()
-    return {name: settings[name] for name in ("nodes", "sentinels", "remap", "password", "ca")}
+    return {name: settings[name] for name in ("nodes", "sentinels", "endpoint", "remap", "password", "ca")}
 
 
 def workload_settings(

@@ -5,8 +5,8 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
 Mode = Literal["plain", "wait", "waitaof"]
-Discovery = Literal["cluster", "sentinel", "direct"]
-"""How clients find the primary: from the slots of a cluster, from sentinels, or by asking the nodes themselves."""
+Discovery = Literal["cluster", "sentinel", "direct", "endpoint"]
+"""How clients find the primary: from the slots of a cluster, from sentinels, by asking the nodes, or not at all (`endpoint`)."""
 
 
 @dataclass(frozen=True)
@@ -49,6 +49,7 @@ class ClientSettings:
     lanes: tuple[LaneSettings, ...] = ()
     sentinels: tuple[tuple[str, int], ...] = ()
     service: str = ""
+    endpoint: tuple[str, int] = ("", 0)
     side: str = "main"
     rate: float = 0.0
     closed_loop: bool = False
@@ -77,6 +78,7 @@ class ClientSettings:
                 "nodes": tuple(DataNode(**node) for node in data["nodes"]),
                 "lanes": tuple(LaneSettings(**lane) for lane in data["lanes"]),
                 "sentinels": tuple((host, port) for host, port in data["sentinels"]),
+                "endpoint": tuple(data["endpoint"]),
                 "remap": {announced: (host, port) for announced, (host, port) in data["remap"].items()},
             }
         )

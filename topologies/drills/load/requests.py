@@ -39,8 +39,9 @@ class LastRequest:
 
     @property
     def address(self) -> tuple[str, int] | None:
-        """The node that it was sent to last; None if nothing was sent."""
-        return None if self.connection is None else (self.connection.host, self.connection.port)
+        """The node that it was sent to last, also behind an endpoint (connections.py); None if nothing was sent."""
+        connection = self.connection
+        return None if connection is None else getattr(connection, "node_address", (connection.host, connection.port))
 
 
 class _Local(threading.local):
