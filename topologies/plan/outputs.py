@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, get_args
 
 from topologies.endpoint.layout import planned_endpoints
@@ -172,7 +173,8 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
         lambda node: (name, node.plain_port) if name else reach(node, node.plain_port, node.plain_host_port),
         "redis",
     )
-    encrypted = sides(
+    encrypted = partial(
+        sides,
         lambda node: (node.client_address, node.tls_port),
         lambda node: (name, node.tls_port) if name else reach(node, node.tls_port, node.tls_host_port),
         "rediss",
@@ -185,7 +187,7 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
         **({"password_only_login": True} if plan.spec.password_only_login else {}),
         "timing": timing(plan.spec),
         "network": plan.network,
-        **({**encrypted, "ca": ca} if tls.is_on else plain),
+        **({**encrypted(), "ca": ca} if tls.is_on else plain),
         **({"plaintext": plain} if tls.mode == "preferred" else {}),
     }
 
