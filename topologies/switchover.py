@@ -341,6 +341,8 @@ def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]
         try:
             fleet.links[sentinel.name].ask("SENTINEL", "FAILOVER", service)
         except Refused as error:
+            if "INPROG" in str(error):
+                return  # it has begun already
             reasons.append(f"{sentinel.name}: {error}")
             continue
         except Unreachable as error:
