@@ -16,6 +16,7 @@ import pytest
 
 from tests.live.docker_hosts import Machines, three_hosts
 from tests.live.harness import FAILURES, ROOT, Stack, engine, throw_away_stack
+from tests.live.sandboxes import running_stack
 
 SHARE_OF_KILLS = 4
 """A kill of a backup, a restore or a rehearsal takes four times as long as one of a slot move."""
@@ -52,6 +53,13 @@ def make(tmp_path: Path, pytestconfig: pytest.Config) -> Iterator[Callable[[dict
             return stack
 
         yield made
+
+
+@pytest.fixture
+def start(tmp_path: Path, pytestconfig: pytest.Config) -> Iterator[Callable[[dict[str, Any]], Stack]]:
+    """Like `make`, without Pulumi, for tests whose subject is something else."""
+    with contextlib.ExitStack() as stacks:
+        yield lambda spec: stacks.enter_context(running_stack("shape", spec, tmp_path, pytestconfig))
 
 
 @pytest.fixture

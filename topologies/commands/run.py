@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from topologies.commands._command import make_console
-from topologies.commands.plan import overrides_of
+from topologies.commands._spec_file import overrides_of
 from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.yaml_reader import YamlDocument

@@ -13,7 +13,7 @@ def why_no_failover(roles: Roles, away: Collection[str]) -> str | None:
     """None if the remaining nodes will replace every primary that is away, or have done so. Pure."""
     inventory = roles.inventory
     if inventory.topology not in ("sentinel", "cluster"):
-        remedy = "; switchover() promotes a replica" if inventory.replicas else ""
+        remedy = "; switchover() promotes a replica" if inventory.topology == "replication" else ""
         return f"a {inventory.topology} topology has no automatic failover{remedy}"
     lost = [shard for shard, name in roles.primaries.items() if name in away]
     if not lost:
@@ -22,7 +22,7 @@ def why_no_failover(roles: Roles, away: Collection[str]) -> str | None:
     needed = max(len(voters) // 2 + 1, inventory.sentinel.quorum if inventory.sentinel else 0)
     if (left := sum(voter.name not in away for voter in voters)) < needed:
         return f"it needs {needed} of {len(voters)} votes, and {left} are left"
-    followers = int(inventory.parameters["data"]["min-replicas-to-write"])
+    followers = inventory.declared.replication.min_replicas_to_write
     for shard in lost:
         if sum(node.name not in away for node in roles.in_shard("replica", shard)) <= followers:
             return f"shard {shard} has too few replicas left"

@@ -19,8 +19,11 @@ from topologies.drills.faults.planned_change import Reshard
 from topologies.drills.faults.process import Hang, KillAndKeepDown
 from topologies.drills.faults.rolling_restart import RollingRestart
 from topologies.drills.faults.targets import Roles, choose_targets
+from topologies.endpoint.probe import endpoint_problems
 from topologies.errors import UsageError
 from topologies.health.observation import Observation, observe
+from topologies.health.problem_types import StackState
+from topologies.health.verdict import verdict
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
@@ -122,7 +125,13 @@ class ActiveFaults:
             self._demote(returning, observe(self._access))
 
     def wait_until_healthy(self, seconds: float) -> None:
-        wait_until("a healthy stack", partial(steady_state.find_problem, self._access), seconds, POLL_SECONDS)
+        def problem() -> str | None:
+            observation = observe(self._access)
+            if (found := verdict(observation, self._access.inventory)).state is not StackState.OK:
+                return found.line
+            return next((wrong.text for wrong in endpoint_problems(self._access, observation)), None)
+
+        wait_until("a healthy stack", problem, seconds, POLL_SECONDS)
         if published := self._access.inventory.published_primary:  # the URL leads to this node
             hand_back(self._access, published, log.info)
 
@@ -165,7 +174,7 @@ class ActiveFaults:
         inventory = self._access.inventory
         crashed = {name for fault in self._faults if isinstance(fault, KillAndKeepDown) for name in fault.names}
         has_successor = any(node.name not in self._away for node in inventory.data_nodes)
-        return self._roles.primaries[1] in crashed and has_successor and inventory.parameters["data"]["appendonly"] == "no"
+        return self._roles.primaries[1] in crashed and has_successor and not inventory.declared.uses_aof
 
     def _demote(self, returning: set[str], observation: Observation) -> None:
         """Let returning primaries follow the node that has replaced them."""

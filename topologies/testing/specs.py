@@ -20,25 +20,33 @@ TOPOLOGIES: tuple[str, ...] = get_args(TopologyName)
 DETECTION_SECONDS = 2
 """With less, a busy CI machine causes failovers that no test asked for."""
 FOR_TESTS: Mapping[str, Mapping[str, Any]] = {
-    "sentinel": {"sentinel": {"down_after_seconds": DETECTION_SECONDS, "failover_timeout_seconds": 2 * DETECTION_SECONDS}},
+    "replication": {"endpoint": {}},
+    "sentinel": {
+        "sentinel": {"down_after_seconds": DETECTION_SECONDS, "failover_timeout_seconds": 2 * DETECTION_SECONDS},
+        "endpoint": {},
+    },
     "cluster": {"cluster": {"node_timeout_seconds": DETECTION_SECONDS}, "network": {"announce": THIS_MACHINE}},
 }
 """Short timeouts, and one URL that works on this machine through every failover."""
 LARGEST_MAXMEMORY = 256 * MIB
 SIZES = {"memory": ("maxmemory", "client_buffers", "pubsub_buffer"), "replication": ("backlog", "replica_buffer")}
-PRODUCTION_ONLY = ("shards", "limits", "objectives", "network", "endpoint")
-OF_ONE_TOPOLOGY = ("replicas", "replication", "restart", "sentinel", "cluster")
+PRODUCTION_ONLY = ("shards", "limits", "objectives", "network")
+OF_ONE_TOPOLOGY = ("replicas", "replication", "restart", "sentinel", "cluster", "endpoint")
 _ENGINE_WITH_VERSION = re.compile(r"([A-Za-z]+)[-: ](\d[\d.]*)")
 
 
 def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any]:
     """Raises InvalidInput for a file that is not a valid spec. The result is checked when the stack is created."""
     asked = standard_spelling(_with_engine_section(fields))
-    base = {"topology": source or "standalone"} if source in (None, *TOPOLOGIES) else _made_small(Path(source or ""))
+    base: dict[str, Any] = {"topology": source or "standalone"}
+    if source is not None and source not in TOPOLOGIES:
+        base = _made_small(Path(source))
     topology = asked.get("topology", base["topology"])
     if topology != base["topology"]:
         base = _without(base, *OF_ONE_TOPOLOGY)
-    if "name" in asked.get("engine", {}):  # the file's version and image belong to its own engine
+    if (
+        isinstance(engine := asked.get("engine"), Mapping) and "name" in engine
+    ):  # the file's version and image belong to its own engine
         base["engine"] = _without(base.get("engine", {}), "version", "image", "user")
     return _merged(_merged(base, FOR_TESTS.get(str(topology), {})), asked)
 

@@ -12,19 +12,19 @@ KEYS = [f"key:{number}" for number in range(30)]
 
 
 @pytest.mark.separate(15)
-@pytest.mark.parametrize("start", range(STARTS))
-def test_a_new_sandbox_takes_writes_and_survives_an_immediate_crash(start):
-    topology, kind = ("sentinel", redis.Redis) if start % 4 == 3 else ("cluster", redis.RedisCluster)
+@pytest.mark.parametrize("attempt", range(STARTS))
+def test_a_new_sandbox_takes_writes_and_survives_an_immediate_crash(attempt):
+    topology, kind = ("sentinel", redis.Redis) if attempt % 4 == 3 else ("cluster", redis.RedisCluster)
     with sandbox(topology) as stack:
         with kind.from_url(stack.url, retry=redis.retry.Retry(redis.backoff.NoBackoff(), 0)) as client:
-            assert all(client.set(key, start) for key in KEYS)
+            assert all(client.set(key, attempt) for key in KEYS)
             if topology == "cluster":
                 assert len({client.get_node_from_key(key).name for key in KEYS}) == 3
-        victim = KEYS[start % len(KEYS)]
+        victim = KEYS[attempt % len(KEYS)]
         old = stack.primary(victim)
         stack.crash_primary(victim)
         stack.wait_for_failover()
         assert stack.primary(victim) != old
         with stack.client() as client:
-            assert [client.get(key) for key in KEYS] == [str(start).encode()] * len(KEYS)
+            assert [client.get(key) for key in KEYS] == [str(attempt).encode()] * len(KEYS)
             assert client.set(victim, "after")

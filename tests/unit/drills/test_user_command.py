@@ -1,0 +1,51 @@
+"""The user's own command in a drill: its verdict, its output, and its end."""
+
+import math
+import os
+
+import pytest
+
+from topologies.drills.judge.verdict import Verdict
+from topologies.drills.user_command import LOG, UserCommand, judge_command, running
+
+CONNECTION = {
+    "username": "app", "password": "s3cret", "network": "shop", "ca": "CERTIFICATE",
+    "host": {"url": "rediss://app:s3cret@127.0.0.1:7000/0"},
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("code", "was_stopped", "saw_fault", "verdict"),
+    [
+        (0, False, True, Verdict.TRUE),
+        (0, True, True, Verdict.TRUE),
+        (1, False, True, Verdict.FALSE),
+        (-11, False, True, Verdict.FALSE),
+        (-15, True, True, Verdict.UNKNOWN),
+        (0, False, False, Verdict.UNKNOWN),
+        (127, False, False, Verdict.UNKNOWN),
+    ],
+)
+def test_only_a_command_that_saw_the_fault_and_exited_with_0_has_passed(code, was_stopped, saw_fault, verdict):
+    assert judge_command(code, was_stopped, saw_fault)[0] is verdict
+
+
+def test_it_gets_the_connection_and_its_output_is_kept_without_the_password(tmp_path):
+    with running(UserCommand('echo "$REDIS_URL"; cat "$REDIS_CA_FILE" >&2; exit 3', CONNECTION)) as command:
+        result = command.result(1, 0.0, tmp_path)
+    assert (result.exit_code, result.verdict) == (3, Verdict.FALSE)
+    assert result.last_lines == ("rediss://app:***@127.0.0.1:7000/0", "CERTIFICATE")
+    assert (tmp_path / LOG).read_text() == "\n".join(result.last_lines)
+
+
+def test_a_command_that_ended_before_the_fault_is_unknown(tmp_path):
+    with running(UserCommand("true", CONNECTION)) as command:
+        assert command.result(1, math.inf, tmp_path).verdict is Verdict.UNKNOWN
+
+
+def test_what_the_command_started_ends_with_the_drill(tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    with running(UserCommand(f"sleep 600 > {tmp_path}/pipe & wait", CONNECTION)):
+        pipe = (tmp_path / "pipe").open()
+    with pipe:
+        assert pipe.read() == "", "its last writer has ended"
