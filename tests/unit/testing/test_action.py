@@ -1,0 +1,41 @@
+"""The GitHub Action hands its inputs to `redis-topologies run` as they are."""
+
+import os
+import subprocess
+
+import pytest
+import yaml
+
+from topologies.commands.run import FAULTS
+from topologies.paths import PROJECT_FOLDER
+
+ACTION = yaml.safe_load((PROJECT_FOLDER / "action.yml").read_text())
+SCRIPT = "echo \"$(date)\" 'it'\nnpm test"
+SHELL = ["--", "bash", "--noprofile", "--norc", "-eo", "pipefail", "-c", SCRIPT]
+
+
+@pytest.mark.parametrize(
+    ("inputs", "arguments"),
+    [
+        ({}, ["standalone"]),
+        (
+            {"spec": "my shop.yaml", "fault": "switchover", "after": "3", "set": "tls=required\n\nusers.a=~* +@all\n"},
+            ["my shop.yaml", "--fault=switchover", "--after=3", "--set=tls=required", "--set=users.a=~* +@all"],
+        ),
+    ],
+)
+def test_inputs_become_arguments_and_the_exit_code_is_passed_on(tmp_path, inputs, arguments):
+    program = tmp_path / "redis-topologies" / "bin" / "redis-topologies"
+    program.parent.mkdir(parents=True)
+    program.write_text("#!/bin/sh\nprintf '%s\\0' \"$@\"\nexit 7\n")
+    program.chmod(0o755)
+    step = ACTION["runs"]["steps"][-1]
+    given = {name: declared.get("default") for name, declared in ACTION["inputs"].items()} | {"run": SCRIPT, **inputs}
+    env = {name: given[value.split()[1].removeprefix("inputs.")] for name, value in step["env"].items()}
+    env |= {"RUNNER_TEMP": str(tmp_path), "PATH": os.environ["PATH"]}
+    done = subprocess.run(["bash", "-eo", "pipefail", "-c", step["run"]], env=env, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout.split("\0")[:-1]) == (7, ["run", *arguments, *SHELL])
+
+
+def test_it_names_every_fault():
+    assert [name for name in FAULTS if name not in ACTION["inputs"]["fault"]["description"]] == []
