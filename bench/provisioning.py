@@ -32,7 +32,7 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
     """`pulumi up` from nothing and without changes; peers are plain docker and a minimal Pulumi program."""
     ours, docker, minimal, unchanged = [], [], [], []
     for _ in range(rounds):
-        docker.append(_with_docker_run())
+        docker.append(with_docker_run())
         minimal.append(_with_minimal_program())
         with pulumi_stack("provision", SPEC) as stack:
             ours.append(stack.up_seconds)
@@ -73,7 +73,7 @@ def _seconds(action: Callable[[], object]) -> float:
     return time.perf_counter() - began
 
 
-def _with_docker_run() -> float:
+def with_docker_run() -> float:
     with removed(_plan("bench-peer")) as cluster:
 
         def provision() -> None:
