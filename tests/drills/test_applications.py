@@ -14,7 +14,8 @@ from tests.conftest import FIGURE
 from tests.drills.breaking import seed, take_back
 from tests.drills.drilling import FAST, run_drill
 from tests.drills.seeded import Setting
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack
+from tests.live.sandboxes import running_stack
 from tests.postgres import MISSING, Server
 from topologies.drills.definition import find
 from topologies.drills.judge.evaluate import WorkloadResult
@@ -69,8 +70,7 @@ class Playing:
     def stack(cls, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
         spec = ROOT / "configs" / f"{cls.topology}.yaml"
         folder = tmp_path_factory.mktemp("stacks")
-        with throw_away_stack(f"uses-{cls.topology}", spec, folder, request.config, **FAST.get(cls.topology, {})) as made:
-            made.up().ok()
+        with running_stack(f"uses-{cls.topology}", spec, folder, request.config, **FAST.get(cls.topology, {})) as made:
             yield made
 
     def play(

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack
+from tests.live.sandboxes import running_stack
 from topologies.servers.application_client import application_client
 
 SPEC = {
@@ -21,8 +22,7 @@ SPEC = {
 
 @pytest.fixture(scope="module")
 def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("advise", SPEC, tmp_path_factory.mktemp("advise"), pytestconfig) as made:
-        made.up().ok()
+    with running_stack("advise", SPEC, tmp_path_factory.mktemp("advise"), pytestconfig) as made:
         client: Any = application_client(made.access())
         with client.pipeline(transaction=False) as batch:
             for number in range(1000):

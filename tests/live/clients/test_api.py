@@ -13,8 +13,9 @@ from typing import Any
 import pytest
 
 from tests.conftest import FIGURE
-from tests.live.harness import ROOT, Stack, run, throw_away_stack
+from tests.live.harness import ROOT, Stack, run
 from tests.live.lifecycle import FAST, UP_SECONDS, Record
+from tests.live.sandboxes import running_stack
 
 API = ROOT / "examples" / "api"
 PYTHON = API / ".venv" / "bin" / "python"
@@ -28,8 +29,7 @@ pytestmark = [pytest.mark.skipif(bool(MISSING), reason=MISSING), pytest.mark.ful
 @pytest.fixture(scope="module", params=["cluster", pytest.param("sentinel", marks=pytest.mark.full)])
 def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     topology, folder = request.param, tmp_path_factory.mktemp("api")
-    with throw_away_stack("api", ROOT / "configs" / f"{topology}.yaml", folder, request.config, **FAST[topology]) as made:
-        made.up().ok()
+    with running_stack("api", ROOT / "configs" / f"{topology}.yaml", folder, request.config, **FAST[topology]) as made:
         made.wait_healthy(made.access(), UP_SECONDS)
         yield made
 

@@ -5,7 +5,6 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -37,15 +36,15 @@ PAUSE_EVEN_IF_PRIMARY_HANGS = ("django_cache_and_sessions", "flask_sessions", "r
 """The others keep some users waiting, as docs/guide/connecting.md says."""
 
 
-def test_a_failover_is_a_pause_for_sessions_in_django(make: Callable[[dict[str, Any]], Stack], tmp_path: Path) -> None:
+def test_a_failover_is_a_pause_for_sessions_in_django(start, tmp_path: Path) -> None:
     install_python(tmp_path, PYTHON["django_cache_and_sessions"])
-    stack = make(SPEC)
+    stack = start(SPEC)
     (seen,) = through_failover(stack, tmp_path, [["venv/bin/python", str(EXAMPLES / "django_cache_and_sessions.py")]]).values()
     assert "problem" not in seen, seen
 
 
 @pytest.mark.full
-def test_a_failover_is_a_pause_for_all_frameworks(make: Callable[[dict[str, Any]], Stack], tmp_path: Path) -> None:
+def test_a_failover_is_a_pause_for_all_frameworks(start, tmp_path: Path) -> None:
     install_python(tmp_path, [package for packages in PYTHON.values() for package in packages])
     install(["npm", "install", "--silent", "--no-audit", "--no-fund", "bullmq", "ioredis"], tmp_path)
     (tmp_path / "bullmq_jobs.mjs").write_text(
@@ -60,7 +59,7 @@ def test_a_failover_is_a_pause_for_all_frameworks(make: Callable[[dict[str, Any]
         ["./visits"],
     ]
     patient = [command for command in commands if Path(command[-1]).stem in PAUSE_EVEN_IF_PRIMARY_HANGS]
-    stack, results = make(SPEC), {}
+    stack, results = start(SPEC), {}
     for hangs, examples in ((False, commands), (True, patient)):
         for name, seen in through_failover(stack, tmp_path, examples, hangs).items():
             results[f"{name}, the primary {'hangs' if hangs else 'is killed'}"] = seen

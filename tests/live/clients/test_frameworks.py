@@ -3,13 +3,12 @@
 import json
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.live.harness import ROOT, Stack
+from tests.live.harness import ROOT
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
 
@@ -52,8 +51,8 @@ def _refused_commands(access: Access) -> list[str]:
         return [f"{node}: {log}" for node, log in fleet.each(lambda link: link.ask("ACL", "LOG")).items() if log != []]
 
 
-def test_frameworks_for_one_server_work_with_a_standalone_stack(make: Callable[[dict[str, Any]], Stack], installed: Path) -> None:
-    access = make({"topology": "standalone", **SMALL}).access()
+def test_frameworks_for_one_server_work_with_a_standalone_stack(start, installed: Path) -> None:
+    access = start({"topology": "standalone", **SMALL}).access()
     (url,) = _urls(access)
     for script in ("django_cache", "celery_tasks", "rq_jobs", "rate_limits"):
         assert _run(["venv/bin/python", str(SCRIPTS / f"{script}.py"), f"{url}/0"], installed, RUN_SECONDS).endswith("ok\n")
@@ -61,8 +60,8 @@ def test_frameworks_for_one_server_work_with_a_standalone_stack(make: Callable[[
     assert _refused_commands(access) == []
 
 
-def test_frameworks_that_know_clusters_work_with_a_cluster(make: Callable[[dict[str, Any]], Stack], installed: Path) -> None:
-    access = make({"topology": "cluster", "replicas": 0, **SMALL}).access()
+def test_frameworks_that_know_clusters_work_with_a_cluster(start, installed: Path) -> None:
+    access = start({"topology": "cluster", "replicas": 0, **SMALL}).access()
     urls = _urls(access)
     cluster = "redis+cluster://" + urls[0].removeprefix("redis://") + "".join(f",{url.rpartition('@')[2]}" for url in urls[1:])
     assert _run(["venv/bin/python", str(SCRIPTS / "rate_limits.py"), cluster], installed, RUN_SECONDS) == "ok\n"

@@ -9,9 +9,10 @@ from typing import Any
 import pytest
 from redis.crc import key_slot
 
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack
 from tests.live.ledger import Ledger, Load, fill, lost, wait_until_durable
 from tests.live.movers import SLOW, assert_whole, await_begun, kill_in_the_middle, look, start, stored
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.reshard.lease import KEY
@@ -42,8 +43,7 @@ SEED = 7
 
 @pytest.fixture(scope="module")
 def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("reshard", SPEC, tmp_path_factory.mktemp("reshard"), pytestconfig) as made:
-        made.up().ok()
+    with running_stack("reshard", SPEC, tmp_path_factory.mktemp("reshard"), pytestconfig) as made:
         yield made
 
 
