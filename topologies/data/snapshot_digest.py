@@ -22,15 +22,15 @@ def digest_scratch(scratch: ScratchServer, boundaries_ms: tuple[int, ...] | None
 
 def digest_snapshot(
     snapshot: Content,
-    engine: Engine | str,
+    image: Engine | str,
     owner: str,
     boundaries_ms: tuple[int, ...] | None = None,
     watch: Watch = lambda _: None,
     say: Callable[[str], None] = lambda _: None,
 ) -> Digest:
-    """Load a snapshot into a scratch server of `engine` and read its digest; see `scratch_server` for the rest.
+    """Load a snapshot into a scratch server of `image`, or of a stack's engine with its modules, and read its digest.
 
-    Keys that have expired by now are not loaded, so they are no part of it.
+    Keys that have expired by now are not loaded, so they are no part of it. Raises as `scratch_server` does.
     """
-    with scratch_server(owner, f"digest-{snapshot.name}", engine, snapshot, say) as scratch:
+    with scratch_server(owner, f"digest-{snapshot.name}", image, snapshot, say) as scratch:
         return digest_scratch(scratch, boundaries_ms, watch)
