@@ -1,11 +1,9 @@
 """A Redis as many have it: one container with a published port, as from a compose file, which knows nothing of the toolkit."""
 
-import os
-import signal
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import redis
@@ -15,6 +13,7 @@ from tests.live.harness import build_image
 from tests.waiting import wait_until
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
+from topologies.migration.relay import NUMBER
 from topologies.spec.host_names import LOCAL_HOST
 
 PURPOSE = "plain-source"
@@ -36,23 +35,20 @@ class PlainSource:
     def client(self, **options: Any) -> redis.Redis:
         return redis.Redis(port=self.port, password=self.password or None, **options)
 
-    def beside_network(self) -> redis.Redis:
-        """A client that reaches it also `without_network`."""
-        self.container.reload()
-        [network] = self.container.attrs["NetworkSettings"]["Networks"].values()
-        return redis.Redis(network["IPAddress"], PORT, password=self.password or None)
-
     @contextmanager
-    def without_network(self) -> Iterator[None]:
-        """Stop the proxy behind the published port: nothing passes, and nobody is told."""
-        wanted = ["-host-port", str(self.port)]
-        lines = {int(path.parent.name): _arguments(path) for path in Path("/proc").glob("[0-9]*/cmdline")}
-        [proxy] = [pid for pid, words in lines.items() if words and words[0].endswith("docker-proxy") and _has(words, wanted)]
-        os.kill(proxy, signal.SIGSTOP)
+    def without_relays(self) -> Iterator[None]:
+        """Drop what it sends to the relays that run now: nothing passes, and nobody is told."""
+        self.container.reload()
+        in_its_network = ["nsenter", "--target", str(self.container.attrs["State"]["Pid"]), "--net", "ip", "route"]
+        relays = docker_client(LOCAL_HOST).api.containers(filters={"label": NUMBER})
+        addresses = {network["IPAddress"] for relay in relays for network in relay["NetworkSettings"]["Networks"].values()} - {""}
+        for address in addresses:
+            subprocess.run([*in_its_network, "add", "blackhole", address], check=True)
         try:
             yield
         finally:
-            os.kill(proxy, signal.SIGCONT)
+            for address in addresses:
+                subprocess.run([*in_its_network, "delete", "blackhole", address], check=True)
 
     def offset(self) -> int:
         """Where its stream of changes ends."""
@@ -68,17 +64,6 @@ class PlainSource:
         with self.client() as client:
             for start in range(0, keys, 50_000):
                 client.eval(script, 0, start, min(keys, start + 50_000) - 1, size)
-
-
-def _arguments(path: Path) -> list[str]:
-    try:
-        return path.read_text().split("\0")
-    except OSError:
-        return []  # ended meanwhile
-
-
-def _has(words: list[str], wanted: list[str]) -> bool:
-    return any(words[place : place + len(wanted)] == wanted for place in range(len(words)))
 
 
 @contextmanager

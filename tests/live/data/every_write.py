@@ -112,13 +112,18 @@ def read_value(server: ScratchConnection, key: bytes) -> Any:
         can_expire = server.ask("COMMAND", "INFO", "HPEXPIRETIME")[0]
         return names, ask("HMGET", *names), can_expire and ask("HPEXPIRETIME", "FIELDS", len(names), *names)
 
+    def stream():
+        is_7_0 = not server.ask("COMMAND", "INFO", "WAITAOF")[0]  # which does not propagate the counter of XREADGROUP
+        left_out = (*CHANGES_BY_ITSELF, b"entries-read", b"lag") if is_7_0 else CHANGES_BY_ITSELF
+        return _without_fields(server.ask("XINFO", "STREAM", key, "FULL", "COUNT", 0), left_out)
+
     readers = {
         b"string": lambda: ask("GET"),
         b"list": lambda: ask("LRANGE", 0, -1),
         b"set": lambda: sorted(ask("SMEMBERS")),
         b"zset": lambda: ask("ZRANGE", 0, -1, "WITHSCORES"),
         b"hash": hash_fields,
-        b"stream": lambda: _without_changing_fields(server.ask("XINFO", "STREAM", key, "FULL", "COUNT", 0)),
+        b"stream": stream,
         b"array": lambda: (ask("ARSCAN", 0, 2**64 - 2), ask("ARNEXT")),
         b"vectorset": lambda: {name: (ask("VEMB", name), ask("VGETATTR", name)) for name in ask("VRANDMEMBER", 100)},
         b"tally-sum": lambda: ask("TALLY.GET"),
@@ -126,8 +131,8 @@ def read_value(server: ScratchConnection, key: bytes) -> Any:
     return readers[ask("TYPE")]()
 
 
-def _without_changing_fields(reply: Any) -> Any:
+def _without_fields(reply: Any, names: tuple[bytes, ...]) -> Any:
     if not isinstance(reply, list):
         return reply
     pairs = zip([None, *reply], reply, strict=False)
-    return [_without_changing_fields(value) for before, value in pairs if before not in CHANGES_BY_ITSELF]
+    return [_without_fields(value, names) for before, value in pairs if before not in names]

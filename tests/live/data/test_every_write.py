@@ -119,11 +119,14 @@ def test_slots_that_were_moved_or_emptied(written, tmp_path):
         carry_out(cluster, propose(cluster, placement=dict.fromkeys(slots, name)))
 
     with connected(stack_as_source(cluster)) as nodes:
+        for stream in nodes[0].ask("SCAN", 0, "COUNT", 1000, "TYPE", "stream")[1]:
+            nodes[0].ask("XACK", stream, "g", "4-1")  # Valkey does not migrate that a deleted entry is pending
+        before = contents_of(cluster)
         nodes[0].ask("MSET", "{b}deleted", 1, "{b}changed", 1)
         move_to(last)
         nodes[2].ask_all([("DEL", "{b}deleted"), ("INCR", "{b}changed"), ("SET", "{f}flushed", 1)])
         move_to(first)
-        assert contents_of(cluster) == written.contents | {b"{b}changed": (-1, b"2"), b"{f}flushed": (-1, b"1")}
+        assert contents_of(cluster) == before | {b"{b}changed": (-1, b"2"), b"{f}flushed": (-1, b"1")}
         if on_slots := write_commands(nodes[0]) & ON_SLOTS:
             target = source_as_target(lambda: written.other, Login())
             with following(stack_as_source(cluster), target, cluster.inventory.engine) as flows:

@@ -159,14 +159,14 @@ def fail_over(stack: Stack, _: PlainSource) -> None:
 
 def break_network(_: Stack, source: PlainSource) -> None:
     """Applications go on writing, more than the source keeps for a replica that comes back."""
-    with source.without_network():
-        with source.beside_network() as client:
+    with source.without_relays():
+        with source.client() as client:
             client.client_kill_filter(_type="replica")
         time.sleep(SILENT_SECONDS)
 
 
 def crash(_: Stack, source: PlainSource) -> None:
-    with source.beside_network() as client, contextlib.suppress(redis.ConnectionError):
+    with source.client() as client, contextlib.suppress(redis.ConnectionError):
         client.execute_command("DEBUG", "CRASH-AND-RECOVER", 3000)
 
 
