@@ -51,6 +51,7 @@ def _drift_of(containers: Containers, node: NodeEntry, is_answering: bool) -> It
     inspection = containers.inspect(node)
     if inspection is not None:
         declared, live = declared_container(containers.inventory, node), live_container(inspection)
+        declared["image"] = containers.image_id(node)
         yield from (Drift(node.name, fact, wanted, live[fact]) for fact, wanted in declared.items() if live[fact] != wanted)
         return
     renamed = next(containers.labelled(f"{LABEL_PREFIX}.node={node.name}"), None)

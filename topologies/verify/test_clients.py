@@ -14,13 +14,13 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.sentinel import Sentinel
 
-from topologies.hosts.docker_cli import docker_command
+from topologies.hosts import owned_objects
+from topologies.hosts.container import TEMPORARY, ContainerDescription, run_command
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Inventory
 
 CLIENT = "client=$(command -v redis-cli || command -v valkey-cli)"
 SECONDS = 30
-TEMPORARY = "/tmp"  # noqa: S108 - inside the container
 
 
 @pytest.fixture
@@ -78,12 +78,11 @@ def test_an_application_on_the_host_connects_with_the_output_alone(
 
 def inside(inventory: Inventory, password: str, script: str) -> subprocess.CompletedProcess[str]:
     """Run a shell script in a new container in the stack's network; the password goes in by standard input."""
-    docker = docker_command(inventory.engine_address(inventory.helper_host))
-    command = [
-        *docker, "run", "--rm", "--interactive", "--network", inventory.network.name, "--cap-drop", "ALL",
-        "--read-only", "--tmpfs", TEMPORARY, "--user", "65534:65534", "--label", "redis-topologies.verify=client", "--entrypoint",
-        "sh", inventory.engine.image_id, "-s",
-    ]  # fmt: skip
+    labels = owned_objects.labels("verify", inventory.stack)
+    container = ContainerDescription(
+        image=inventory.engine.image, command=["sh", "-s"], labels=labels, network=inventory.network.name
+    )
+    command = run_command(container, inventory.engine_address(inventory.helper_host))
     text = (
         f"REDISCLI_AUTH={password}; VALKEYCLI_AUTH=$REDISCLI_AUTH; export REDISCLI_AUTH VALKEYCLI_AUTH; {CLIENT}\n"
         f"tls='{f'--tls --cacert {TEMPORARY}/ca.crt' if inventory.tls else ''}'\n"

@@ -2,6 +2,7 @@
 
 from topologies.health.drift import parameter_drift
 from topologies.health.parameters import connection_parameters
+from topologies.hosts.deployed_image import deployed_image_id
 from topologies.verify.subject import Subject
 
 
@@ -18,10 +19,9 @@ def test_the_version_is_of_the_declared_series(node: Subject) -> None:
 
 def test_the_container_runs_the_image_of_the_inventory(node: Subject) -> None:
     wanted = node.access.inventory.engine
-    assert node.inspection["Image"] == wanted.image_id
-    assert node.engine.images.get(wanted.image).id == wanted.image_id, (
-        f"{wanted.image} names a newer image than the one that runs"
-    )
+    image_id = deployed_image_id(node.engine, node.access.inventory)
+    assert node.inspection["Image"] == image_id
+    assert node.engine.images.get(wanted.image).id == image_id, f"{wanted.image} names a newer image than the one that runs"
 
 
 def test_the_live_configuration_is_the_declared_one(data_node: Subject) -> None:
