@@ -20,6 +20,8 @@ STACK_NOTES = "t-*.note.json"
 """Each throw-away stack has such a file in .stacks/ while its test runs; see tests/live/sweep.py."""
 TLS_MODE = "TEST_TLS"
 """Environment variable with the encryption of throw-away stacks whose test does not set it."""
+LIVE_ENGINES = {"REDIS_TOPOLOGIES_DEFAULT_ENGINES": "redis-8.0,valkey-8.1", "REDIS_TOPOLOGIES_BUILD_IMAGES": "1"}
+"""Live stacks get the same engines and images on every machine, with or without a registry or micromamba."""
 FIGURE = "figure"
 """Key of a measured figure among a test's properties; shown at the end of a run, also of one with several workers."""
 
@@ -37,6 +39,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(parts.Parts(config))
+    for name, value in LIVE_ENGINES.items():
+        os.environ.setdefault(name, value)
     if config.getoption("--tls"):
         os.environ[TLS_MODE] = "required"
     # A shell that starts pytest in the background makes it ignore Ctrl-C, and everything that tests start and interrupt, too.
@@ -74,6 +78,8 @@ def no_engine_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: py
     """Other tests find an engine that does not answer, whatever this machine has."""
     if not is_live(request.node):
         monkeypatch.setenv("DOCKER_HOST", f"unix://{dead_socket}")
+        for name in LIVE_ENGINES:
+            monkeypatch.delenv(name)
 
 
 @pytest.hookimpl(wrapper=True)
