@@ -26,10 +26,10 @@ help: ## This list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 	@echo "Stacks: standalone, replication, sentinel, cluster (the default), and every own configs/STACK.yaml"
 
-setup: ## Install what is missing: packages, Python, Docker engine, images, Pulumi
+setup: ## Install what is missing: packages, Python, Docker engine, Pulumi
 	@$(SETUP)
 
-images: ## Build node images: ENGINE=redis-8.0, valkey-9.1, ... or all (default)
+images: ## Build images from packages ahead of their use: ENGINE=redis-8.8, client, ... or all (default) [REBUILD=1]
 	@bash toolchain/steps/images.sh $(if $(REBUILD),--rebuild) $${ENGINE:-all}
 
 plan: ## What a spec would create, without touching Docker: SPEC=configs/x.yaml or STACK=

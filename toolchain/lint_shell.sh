@@ -9,7 +9,7 @@ if ! command -v shellcheck >/dev/null 2>&1; then
     exit 69
 fi
 mapfile -t scripts < <(
-    sha256sum env.sh .ci/* examples/ci/*.sh {images,tests,toolchain,topologies}/**/*.sh |
+    sha256sum env.sh .ci/* examples/ci/*.sh {tests,toolchain,topologies}/**/*.sh |
         grep --invert-match --line-regexp --fixed-strings --file toolchain/lint_shell.exempt | cut -c67-
 )
 shellcheck --external-sources --source-path=SCRIPTDIR "${scripts[@]}"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Prepares a machine for `pulumi up`. Each step finds out what is missing, and does only that.
 #
-# usage: setup.sh [IMAGE ...|none]   the node and client images to have ready (images/images.tsv), default redis-8.0
+# usage: setup.sh [IMAGE ...]   images to build now (toolchain/images.py); others are pulled or built when they are first needed
 #
 # It can be interrupted at any time; the next run continues.
 set -euo pipefail
@@ -10,6 +10,6 @@ set -euo pipefail
 trap 'exit "$EXIT_INTERRUPTED"' INT TERM HUP
 started="$(date +%s%N)"
 for step in packages python engine; do bash "$TOOLCHAIN_SOURCE/steps/$step.sh"; done
-if [ "${1:-}" != none ]; then bash "$TOOLCHAIN_SOURCE/steps/images.sh" "$@"; fi
+if [ "${1:-none}" != none ]; then bash "$TOOLCHAIN_SOURCE/steps/images.sh" "$@"; fi
 bash "$TOOLCHAIN_SOURCE/steps/pulumi.sh"
 say "$(awk -v since="$started" -v now="$(date +%s%N)" 'BEGIN {printf "ready after %.1f s", (now - since) / 1e9}')"

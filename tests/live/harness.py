@@ -1,7 +1,6 @@
 """Throw-away stacks: each with its own Pulumi backend, passphrase and name, and always removed with everything it made."""
 
 import contextlib
-import functools
 import json
 import os
 import secrets
@@ -24,14 +23,16 @@ from docker.models.containers import Container
 
 from tests.conftest import TLS_MODE
 from tests.waiting import wait_until
-from topologies.backup.job.run_job import LABEL as BACKUP
-from topologies.backup.job.run_job import archive_volume, home_volume, repository_volume
+from toolchain.images import images_of
+from topologies.backup.docker_objects import LABEL as BACKUP
+from topologies.backup.docker_objects import archive_volume, home_volume, repository_volume
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
 from topologies.health.observation import observe
 from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.images import provide_image
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of
@@ -152,10 +153,10 @@ def engine() -> docker.DockerClient:
     return docker_client(LOCAL_HOST)
 
 
-@functools.cache
 def build_image(name: str) -> None:
-    """Have an image of ours on the engine, as `up` does; raises CalledProcessError with what the build printed."""
-    subprocess.run(["bash", "toolchain/steps/images.sh", name], cwd=ROOT, check=True, stdin=subprocess.DEVNULL)
+    """Build `client`, `redis-8.8`, … unless the engine has it, so that this does not count against a command's time limit."""
+    for image in images_of(name):
+        provide_image(engine(), image)
 
 
 @dataclass

@@ -44,7 +44,6 @@ find_missing() {
     if ! has docker >/dev/null; then missing+=("$(client_package)"); fi
     need "docker.io iptables" has_engine
     need procps has pgrep
-    need debootstrap has debootstrap
     need curl has curl
     if [ "${#missing[@]}" -gt 0 ]; then mapfile -t missing < <(printf '%s\n' "${missing[@]}" | awk '!seen[$0]++'); fi
 }

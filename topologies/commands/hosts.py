@@ -18,12 +18,12 @@ from topologies.converge.return_to_shards import return_to_shards
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.errors import ExitCode, InvalidInput
 from topologies.hosts.host_check import find_host_problems, read_hosts, with_network
+from topologies.hosts.images import provide_on_hosts
 from topologies.hosts.swarm import join_hosts
 from topologies.plan.addresses import addressing_of, preferred_index
-from topologies.plan.nodes import image_of, make_plan
+from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
 from topologies.plural import plural
 from topologies.provision import host_changes
-from topologies.provision.bring_up import provide_client_image
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
 from topologies.stack.lock import UPDATE
@@ -55,7 +55,7 @@ def check(context: typer.Context, stack: NameOption = None, as_json: JsonOption 
     found = stack_of(context, stack)
     stack, spec = found.name, _spec(found)
     facts = read_hosts(spec.hosts, image_of(spec))
-    provide_client_image({one.name: spec.hosts[one.name] for one in facts if one.problem is None})
+    provide_on_hosts([spec.hosts[one.name].docker for one in facts if one.problem is None], CLIENT_IMAGE)
     facts = with_network(facts, spec.hosts, stack)
     problems = list(find_host_problems(facts, make_plan(spec, stack, addressing_of(spec, preferred_index(stack)))))
     if as_json:

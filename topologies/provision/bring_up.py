@@ -1,16 +1,12 @@
-"""Brings a stack up: its configuration, its images, repairs after an interrupted run, then `pulumi up`."""
+"""Brings a stack up: its configuration, repairs after an interrupted run, then `pulumi up`."""
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
+from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import use_no_certificates
-from topologies.hosts.images import copy_image
-from topologies.monitoring.shared_container import page_directions
-from topologies.paths import PROJECT_FOLDER
-from topologies.plan.nodes import CLIENT_IMAGE, image_of
 from topologies.progress import Report
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import (
@@ -21,25 +17,18 @@ from topologies.provision.recovery import (
 )
 from topologies.provision.removals import may_go_on
 from topologies.provision.update_hosts import clean_former_places, clean_newcomers, leave_out_silent_hosts, report_absent
+from topologies.provision.update_progress import directions, run_update
 from topologies.pulumi_cli.failures import NoStack
 from topologies.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
-from topologies.pulumi_cli.terminal import run_visibly
-from topologies.spec.fields.stack import HostSpec, Spec
+from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.overrides import describe_overrides
 from topologies.stack import deployed_settings
-from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.lock import UPDATE
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Changes
 from topologies.stack.stack_config import SPEC_KEY
-
-OWN_IMAGES = "redis-topologies/node:"
-AGENT_IMAGE = "client"
-MONITORING_IMAGE = "monitoring"
-IMAGES_STEP = PROJECT_FOLDER / "toolchain" / "steps" / "images.sh"
-IMAGES_TABLE = PROJECT_FOLDER / "images" / "images.tsv"
 
 
 def bring_up(
@@ -67,7 +56,6 @@ def bring_up(
         if not spec.hosts:
             use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
-        _provide_images(stack, spec)
         _configure(stack, changes)
         state = recover(stack)
         require_same_machines(stack, state, spec.hosts)
@@ -77,19 +65,14 @@ def bring_up(
         # A preview that nobody answers would only double the time: what cannot work is refused before the first change all the
         # same. The outputs are a hundred lines for programs; people use the commands named below.
         arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
-        code = stack.home.run_in_terminal(arguments, ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None)
+        code = run_update(stack.home, arguments, _report, ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None)
         if code == ExitCode.OK:
             clean_former_places(stack, spec, state)
             finish_healing(state, engines, _report, lambda: [stack.access()])
     if finish(code, "up", stack.name) == ExitCode.OK and absent:
         return report_absent(stack, absent)
     if code == ExitCode.OK:
-        _report(
-            f"stack {stack} is up; `redis-topologies status --stack {stack}` shows it, "
-            f"`redis-topologies verify --stack {stack}` checks it"
-        )
-        if spec.monitoring is not None:
-            _report(f"watch it on {page_directions()}")
+        _report(directions(stack))
     return code
 
 
@@ -157,48 +140,3 @@ def finish(code: int, task: str, stack: str) -> int:
 
 def _report(line: str) -> None:
     print(f"up: {line}", flush=True)
-
-
-def own_images() -> tuple[str, ...]:
-    """Names of the node images that this project can build."""
-    rows = (line.split("\t") for line in IMAGES_TABLE.read_text().splitlines() if line and not line.startswith("#"))
-    return tuple(row[0] for row in rows if row[1].startswith(OWN_IMAGES))
-
-
-def own_image_name(image: str, known: Sequence[str]) -> str | None:
-    """The name under which we build `image`; None for an image that Pulumi pulls. Raises InvalidInput for an unknown engine."""
-    if not image.startswith(OWN_IMAGES):
-        return None
-    name = image.removeprefix(OWN_IMAGES)
-    if name not in known:
-        raise InvalidInput(
-            f"there is no image for {name.replace('-', ' ')}; use {', '.join(one.replace('-', ' ') for one in known)}, "
-            f"or name any other image with engine.image"
-        )
-    return name
-
-
-def _provide_images(stack: SpecStack, spec: Spec) -> None:
-    """Build or load the images that are missing."""
-    node_image = own_image_name(image_of(spec), own_images())
-    # On other machines nothing can be built later, when a drill or a backup needs the image.
-    helpers = {AGENT_IMAGE: spec.backup.needs_agent or bool(spec.hosts), MONITORING_IMAGE: spec.monitoring is not None}
-    names = [*([node_image] if node_image else []), *(name for name, is_needed in helpers.items() if is_needed)]
-    if names:
-        _build([], names)
-    for image in (*([image_of(spec)] if node_image else []), CLIENT_IMAGE) if spec.hosts else ():
-        for host in copy_image(image, {name: host for name, host in spec.hosts.items() if name not in absent_hosts(stack.home)}):
-            _report(f"copied the image {image} to host {host}")
-
-
-def provide_client_image(hosts: Mapping[str, HostSpec]) -> None:
-    """Build the image of helper containers if it is missing, and copy it to hosts. Nothing is written to standard output."""
-    _build(["sh", "-c", 'exec "$@" >&2', "images"], [AGENT_IMAGE])
-    list(copy_image(CLIENT_IMAGE, hosts))
-
-
-def _build(prefix: Sequence[str], names: Sequence[str]) -> None:
-    """Build or load images; `prefix` are the first words of the command."""
-    code = run_visibly([*prefix, "bash", str(IMAGES_STEP), *names])
-    if code != ExitCode.OK:
-        raise SystemExit(code if code > 0 else ExitCode.INTERRUPTED)  # the step has said why

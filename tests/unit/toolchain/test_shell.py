@@ -9,9 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from topologies.errors import InvalidInput
+from toolchain import images
 from topologies.paths import PROJECT_FOLDER
-from topologies.provision.bring_up import own_image_name, own_images
 from topologies.pulumi_cli.backend import local_backend
 
 SCRIPTS = sorted(
@@ -147,42 +146,9 @@ def test_an_engine_that_was_named_and_does_not_answer_is_not_replaced_by_another
     assert "none.sock (named by DOCKER_HOST) does not answer" in answer.stderr
 
 
-def test_an_image_that_nobody_described_is_bad_usage(tmp_path: Path) -> None:
-    answer = subprocess.run(
-        [BASH, str(PROJECT_FOLDER / "toolchain" / "steps" / "images.sh"), "redis-1.0"],
-        env={"HOME": str(tmp_path), "PATH": "/usr/bin:/bin"},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert answer.returncode == 64
-    assert "there is no image 'redis-1.0'; images/images.tsv has: redis-8.0" in answer.stderr
-
-
-def test_the_image_table_agrees_with_itself() -> None:
-    rows = [
-        line.split("\t")
-        for line in (PROJECT_FOLDER / "images" / "images.tsv").read_text().splitlines()
-        if line and not line.startswith("#")
-    ]
-    assert {len(row) for row in rows} == {7}
-    for name, tag, _, _, engine, version, packages in rows:
-        if engine != "-":
-            assert name == f"{engine}-{version}"
-            assert tag == f"redis-topologies/node:{name}"
-            assert f"{engine}-server" in packages.split()
-
-
-def test_an_image_of_ours_is_built_and_others_are_pulled() -> None:
-    known = own_images()
-    assert known == ("redis-8.0", "redis-7.0", "valkey-8.1", "valkey-9.1")
-    assert own_image_name("redis-topologies/node:valkey-9.1", known) == "valkey-9.1"
-    assert own_image_name("redis:8", known) is None
-
-
-def test_an_engine_version_without_an_image_is_refused_with_the_choices() -> None:
-    with pytest.raises(InvalidInput, match=r"no image for redis 6\.2; use redis 8\.0, .*engine\.image"):
-        own_image_name("redis-topologies/node:redis-6.2", own_images())
+def test_an_image_that_nobody_described_is_bad_usage(capsys: pytest.CaptureFixture[str]) -> None:
+    assert images.main(["postgres"]) == 64
+    assert "there is no image 'postgres'; use client, monitoring, endpoint, redis-7.0" in capsys.readouterr().err
 
 
 def test_the_pulumi_packages_are_those_that_the_toolchain_provides() -> None:

@@ -1,0 +1,92 @@
+"""What images are built from, and when an image is pulled, built or left alone."""
+
+import re
+from unittest.mock import MagicMock
+
+import pytest
+from docker.errors import ImageNotFound
+
+from topologies.errors import Unreachable
+from topologies.hosts import image_build
+from topologies.hosts.debian_root import base_packages, without_logins
+from topologies.hosts.image_recipes import AGENT_LIBRARIES, HELPERS, recipe_of
+from topologies.hosts.images import provide_image
+from topologies.paths import CLIENT_DOCKERFILE
+from topologies.plan.nodes import CLIENT_IMAGE
+
+INDEX = """\
+Package: apt
+Depends: libc (>= 2) , gpgv | sqv, absent | keyring:any
+
+Package: mawk
+Provides: awk
+
+Package: base-files
+Essential: yes
+Pre-Depends: awk
+
+Package: libc
+
+Package: gpgv
+
+Package: sqv
+
+Package: keyring
+
+Package: other
+"""
+
+
+def engine(*images):
+    def inspect(name):
+        if name not in images:
+            raise ImageNotFound(name)
+        return {"Id": name}
+
+    client = MagicMock()
+    client.api.inspect_image.side_effect = inspect
+    return client
+
+
+def test_the_base_system_is_the_essential_packages_and_apt_with_their_dependencies():
+    assert [package["Package"] for package in base_packages(INDEX)] == ["apt", "mawk", "base-files", "libc", "gpgv", "keyring"]
+
+
+def test_every_library_is_pinned_with_hashes_and_the_dockerfile_has_the_same_packages():
+    locked = image_build.locked(image_build.REQUIREMENTS.read_text(), AGENT_LIBRARIES)
+    assert sorted(re.findall(r"^([\w-]+)==\S+ \\\n +--hash", locked, re.MULTILINE)) == sorted(AGENT_LIBRARIES)
+    assert set(HELPERS[CLIENT_IMAGE].packages) - {"python3"} <= set(CLIENT_DOCKERFILE.read_text().split())
+
+
+def test_debian_comes_before_conda_forge_and_other_images_have_no_recipe():
+    assert "valkey-server" in recipe_of("redis-topologies/node:valkey-9.1").packages
+    assert not recipe_of("redis-topologies/node:redis-8.0").needs_conda
+    assert recipe_of("redis-topologies/node:redis-8.10").server.version == "8.10"
+    assert recipe_of("redis:8.8") is recipe_of("redis-topologies/node:mine") is None
+
+
+@pytest.mark.parametrize("image", ["redis:8.8", CLIENT_IMAGE])
+def test_an_image_that_is_there_is_left_alone(image):
+    client = engine(image)
+    provide_image(client, image)
+    assert [call[0] for call in client.method_calls] == ["api.inspect_image"]
+
+
+def test_a_pull_that_fails_half_way_is_an_error():
+    client = engine()
+    client.api.pull.return_value = [{"status": "Pulling"}, {"error": "no space left on device"}]
+    with pytest.raises(Unreachable, match="cannot be pulled: no space left"):
+        provide_image(client, f"host:5000/redis@sha256:{'0' * 64}", [].append)
+    assert client.api.pull.call_args.args == ("host:5000/redis", f"sha256:{'0' * 64}")
+
+
+def test_without_micromamba_nothing_is_downloaded_for_a_version_that_debian_lacks(monkeypatch):
+    monkeypatch.setattr(image_build, "find_micromamba", lambda: None)
+    client = engine()
+    with pytest.raises(Unreachable, match=r"Debian has no redis 8\.8, .* needs micromamba"):
+        provide_image(client, "redis-topologies/node:redis-8.8")
+    client.api.pull.assert_not_called()
+
+
+def test_the_password_of_a_mirror_is_not_shown():
+    assert without_logins("Err:1 https://me:se@cret@mirror.example/debian trixie") == "Err:1 https://mirror.example/debian trixie"
