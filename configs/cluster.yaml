@@ -7,7 +7,7 @@ replicas: 1                   # of each shard
 
 engine:
   name: redis
-  version: "8.0"
+  # version: "8.8"            # without it: the newest that this machine can get, and an existing stack keeps its own
 
 cluster:
   node_timeout_seconds: 5     # decides how long a failover takes: docs/guarantees.md

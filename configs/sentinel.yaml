@@ -6,7 +6,7 @@ replicas: 2
 
 engine:
   name: redis
-  version: "8.0"
+  # version: "8.8"            # without it: the newest that this machine can get, and an existing stack keeps its own
 
 sentinel:
   count: 3

@@ -5,7 +5,7 @@ topology: standalone
 
 engine:
   name: redis          # or valkey
-  version: "8.0"
+  # version: "8.8"     # without it: the newest that this machine can get, and an existing stack keeps its own
 
 memory:
   maxmemory: 256mb     # data limit; the container gets room for snapshots on top

@@ -24,6 +24,7 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     """An empty engine, and a local backend."""
     monkeypatch.setattr(program, "clients_of", lambda _hosts: {"local": None})
     monkeypatch.setattr(program, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES))
+    monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
     monkeypatch.setattr(program, "with_unused_volumes", lambda _client, state, _plan: state)
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     component._declared.clear()
@@ -122,12 +123,6 @@ def test_data_of_a_stack_from_another_backend_is_adopted_by_an_argument(monkeypa
 
 def test_none_means_the_default() -> None:
     assert plain("cache", {"shards": None, "memory": {"client_buffers": None}}) == {"memory": {"client_buffers": None}}
-
-
-def test_the_official_image_is_used_where_the_own_one_was_not_built(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(program, "read_state", lambda *_: EngineState("unix:///engine"))
-    _, inventory = declare(lambda: topologies.Standalone("cache", engine={"name": "valkey"}).inventory)
-    assert inventory["engine"]["image"] == "valkey/valkey:8.1"
 
 
 @pytest.mark.parametrize(

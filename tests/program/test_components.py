@@ -235,6 +235,8 @@ def test_outputs_tell_applications_how_to_connect(registered: Registered) -> Non
 def test_the_inventory_names_exact_version_and_image() -> None:
     _, outputs = register(plan_of("cluster"))
     assert outputs["inventory"]["engine"] == {
+        "user": "redis",
+        "modules": [],
         "name": "redis",
         "version": "8.0.2",
         "image": "redis-topologies/node:redis-8.0",

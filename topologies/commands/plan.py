@@ -17,6 +17,7 @@ from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import make_plan
 from topologies.plan.text_view import plan_data, plan_view
 from topologies.security.ca_folder import ca_folder, read_ca_folder
+from topologies.spec.engine_candidates import as_new_stack, planning_notes
 from topologies.spec.load import decode, parse_spec, read_text
 
 STDIN = "-"
@@ -68,7 +69,8 @@ def main(
     if loaded.spec is None:
         raise InvalidInput(f"{source} is not a valid spec")
     findings = replace(loaded.findings, warnings=(*loaded.findings.warnings, *too_much_for(memory, loaded.spec)))
-    plan = make_plan(loaded.spec, name, addressing_of(loaded.spec, preferred_index(name)))
+    findings = replace(findings, notes=tuple(planning_notes(loaded.spec.engine)))
+    plan = make_plan(as_new_stack(loaded.spec), name, addressing_of(loaded.spec, preferred_index(name)))
     if folder := ca_folder(loaded.spec, base):
         read_ca_folder(folder, certified_names(plan))
     if json:

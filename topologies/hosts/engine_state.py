@@ -77,6 +77,8 @@ class EngineState:
     swarm: str = ""
     lacks_leader: bool = False
     primaries: frozenset[str] = frozenset()
+    same_image: Mapping[str, str] = field(default_factory=dict)
+    """Of several engines: an image's id on any of them -> its id in `images`. The ids differ between image stores."""
 
 
 def read_state(
@@ -167,6 +169,7 @@ def joined(states: Sequence[EngineState]) -> EngineState:
         networks=tuple(network for state in states for network in state.networks),
         volumes=tuple(volume for state in states for volume in state.volumes),
         images={tag: image for tag, image in states[0].images.items() if tag in common},
+        same_image={state.images[tag]: states[0].images[tag] for state in states for tag in common},
         busy_ports=frozenset().union(*(state.busy_ports for state in states)),
         routes=tuple(route for state in states for route in state.routes),
         memory_bytes=sum(state.memory_bytes for state in states),

@@ -18,7 +18,7 @@ send() {
 # ask USER HOST PORT COMMAND…: one command, answer on standard output, empty when nobody answers. PORT is the one for plaintext.
 # With a PORT_BASE (network.announce) each node has ports of its own, which follow from its address.
 # While TLS is being switched off, some nodes have it no more; then plaintext is allowed.
-TIMED_OUT=124
+# A command that timed out may have arrived, so it is not sent again. The `timeout` of busybox ends with 143, others with 124.
 ask() {
     user=$1 to=$2 at=$3
     shift 3
@@ -26,7 +26,7 @@ ask() {
     read -r password < "$shared/$user.password"
     if [ -n "${TLS:-}" ]; then
         send "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
-        case $?,$TLS_MODE in 0,* | "$TIMED_OUT",* | *,required) return 0 ;; esac
+        case $?,$TLS_MODE in 0,* | 124,* | 143,* | *,required) return 0 ;; esac
     fi
     send "$to" "$at" "$@"
     return 0

@@ -22,12 +22,29 @@ else
     . "$scripts/confirm.sh"
     . "$scripts/handover.sh"
     . "$scripts/password_login.sh"
+    . "$scripts/modules.sh"
     set_aside_unused_files
     cut_zero_tail
     settle_role
     write_identity
-    set -- "$(server_binary)" "$DATA/server.conf"
+    # shellcheck disable=SC2046 # one argument for each word
+    set -- "$(server_binary)" "$DATA/server.conf" $(module_arguments)
 fi
+
+# Redis loads hash fields wrongly from commands whose expiry has passed by then (topologies/advice/field_expiry.py), but not from
+# a base file. A replica needs none: it copies its primary after a start. An unfinished rewrite leaves the files as they are.
+REWRITE_SECONDS=8
+rewrite_field_expiries() {
+    state=$(me INFO server persistence replication commandstats)
+    case $state in *valkey_version:* | *aof_enabled:0* | *role:slave*) return 0 ;; esac
+    printf '%s\n' "$state" | grep -qE '^cmdstat_(hp?expire(at)?|hsetex|hgetex|hpersist):' || return 0
+    # shellcheck disable=SC2034 # `await` reads it
+    deadline=$(($(seconds) + REWRITE_SECONDS))
+    me CLIENT PAUSE $((REWRITE_SECONDS * 1000)) WRITE >/dev/null
+    me BGREWRITEAOF >/dev/null
+    await is_rewritten || say "the append-only file was not rewritten in $REWRITE_SECONDS s: hash fields that had an expiry may be lost"
+}
+is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }
 
 stopping='' left=''
 on_stop() {
@@ -35,7 +52,8 @@ on_stop() {
     stopping=yes
     if [ "$KIND" != sentinel ]; then
         . "$config/node.env" # topology and peers may have changed since the start
-        if has_left; then left=yes; else hand_over; fi
+        ! may_load_modules || note_modules
+        if has_left; then left=yes; else hand_over; rewrite_field_expiries; fi
     fi
     kill -TERM "$server" 2>/dev/null
 }
@@ -47,6 +65,7 @@ if [ "$KIND" != sentinel ]; then # logins first: a primary that accepts writes l
     { allow_password_login; [ -z "${held:-}" ] || confirm_primary; } &
 fi
 [ -z "${empty:-}" ] || allow_promotion_when_synced &
+[ "$KIND" = sentinel ] || ! may_load_modules || watch_modules &
 # `wait` returns early when the trap ran, so wait again until the server itself is gone.
 while :; do
     wait "$server"

@@ -3,31 +3,18 @@
 It runs in the Pulumi program itself, so preview and update both stop, also with `--skip-preview`.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
-from topologies.monitoring.image import IMAGE as MONITORING_IMAGE
 from topologies.plan.config_files import TLS_ARGUMENT
-from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
+from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.backup_agent_files import container_name, file_server_name
 from topologies.provision.existing_nodes import own_containers
+from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
 from topologies.spec.fields.stack import LOOPBACK
 from topologies.stack.inventory import database_limit
-
-OWN_IMAGES = "redis-topologies/node:"
-
-READS_DATA_OF: Mapping[str, Mapping[str, tuple[int, int] | None]] = {
-    # planned engine -> engines (with their highest version) whose files it reads; from the RDB versions of each release
-    "redis": {"redis": None},
-    "valkey": {"valkey": None, "redis": (7, 2)},
-}
-
-
-def _version(text: str) -> tuple[int, int]:
-    major, minor, *_ = (*text.split("."), "0")
-    return int(major), int(minor)
 
 
 def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str, ...]:
@@ -39,7 +26,6 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
     return (
         *_on_each_host((_foreign_objects,), plan, states),
         *address_problems(plan, *states, own=own),
-        *_on_each_host((_image,), plan, states),
         *_swarm(plan, states),
         *_changes(plan, state),
         *_inside_ports(plan, state),
@@ -137,23 +123,6 @@ def _taken(state: EngineState, wanted: Iterable[tuple[str, str, str, int]]) -> I
                 f"port {port} for {purpose} is taken: another program listens on {address}:{port}; "
                 "stop it, or choose another network.port_base"
             )
-
-
-def _image(plan: Plan, state: EngineState) -> Iterator[str]:
-    if plan.image.startswith(OWN_IMAGES) and plan.image not in state.images:
-        engine = plan.image.removeprefix(OWN_IMAGES)
-        remedy = (
-            f"`redis-topologies up --stack {plan.stack}` copies it there"
-            if plan.spec.hosts
-            else f"build it: make images ENGINE={engine}"
-        )
-        yield f"image {plan.image} is not on the Docker engine at {state.address}; {remedy}"
-    if plan.spec.hosts:  # the agent and the monitoring are on the engine of this environment
-        return
-    if plan.spec.backup.needs_agent and CLIENT_IMAGE not in state.images:
-        yield f"image {CLIENT_IMAGE} is not on the Docker engine at {state.address}; build it: make images ENGINE=client"
-    if plan.spec.monitoring and MONITORING_IMAGE not in state.images:
-        yield f"image {MONITORING_IMAGE} is not on the Docker engine at {state.address}; build it: make images ENGINE=monitoring"
 
 
 def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
@@ -267,13 +236,12 @@ def of_more_databases(plan: Plan, volume: FoundVolume) -> Iterator[str]:
 
 def _unreadable(plan: Plan, volume: FoundVolume) -> Iterator[str]:
     """Why the planned engine cannot read the data of a volume; nothing when it can."""
-    spec = plan.spec
-    engine, version = volume.identity.get("engine", "?"), volume.identity.get("version", "0.0")
-    readable = READS_DATA_OF[spec.engine.name]
-    if engine not in readable:
-        yield f"it was written by {engine} {version}, which {spec.engine.name} {spec.engine.version} cannot read"
-    elif _version(version) > (readable[engine] or _version(spec.engine.version)):
-        yield f"it was written by {engine} {version}, which {spec.engine.name} {spec.engine.version} cannot read (it is newer)"
+    planned = release(plan.spec.engine.name, plan.spec.engine.version)
+    name = volume.identity.get("engine", planned.name)
+    version = volume.identity.get("version", UNRECORDED_VERSIONS[name])
+    if not reads_data_of(planned, release(name, version)):
+        why = "" if (name, planned.name) == ("valkey", "redis") else " (it is newer)"
+        yield f"it was written by {name} {version}, which {planned} cannot read{why}"
 
 
 def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:

@@ -7,8 +7,8 @@ from typing import Any
 
 from topologies.hosts.engine_state import EngineState, FoundContainer, stack_of
 from topologies.plan import outputs
-from topologies.plan.addresses import Addressing
-from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, Plan, PlannedNode, tls_port_offset
+from topologies.plan.addresses import Addressing, addressing_of
+from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA, Plan, PlannedNode, tls_port_offset
 from topologies.spec.ports_and_subnets import BUS_PORT, DATA_PORT, SENTINEL_PORT, TLS_PORT_DISTANCE
 from topologies.stack.inventory import NodeEntry
 
@@ -98,7 +98,8 @@ def _entry(plan: Plan, container: FoundContainer) -> NodeEntry:
     member = int(name.rpartition("-")[2])
     octet = Addressing.data_octet(shard, member) if shard else Addressing.sentinel_octet(member)
     address = str(IPv4Network(plan.subnet).network_address + octet)
-    plain = int(container.labels.get(PORT_LABEL, DATA_PORT if shard else SENTINEL_PORT))
+    usual = DATA_PORT if shard else SENTINEL_PORT
+    plain = addressing_of(plan.spec, plan.index).host_port(octet) if plan.spec.network.announce else usual
     first = min(container.published, default=0)
     tls = plain + tls_port_offset(plan.spec) if plan.spec.tls.is_on else 0
     port = tls if plan.spec.encrypts_links else plain

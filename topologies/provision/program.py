@@ -28,7 +28,7 @@ from topologies.plan import outputs
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.certificates import certified_names
 from topologies.plan.memory import too_much_for
-from topologies.plan.nodes import Plan, make_plan
+from topologies.plan.nodes import MODULES_LABEL, Plan, make_plan
 from topologies.plan.placement import place_nodes
 from topologies.plan.shape import shape
 from topologies.provision import parameter_trial
@@ -37,10 +37,10 @@ from topologies.provision.conflicts import problems
 from topologies.provision.continuity import with_continuity
 from topologies.provision.existing_nodes import own_containers, present_endpoints, shape_change
 from topologies.provision.node_places import Placement, missing_hosts, placement, present_places, running_places
-from topologies.provision.official_images import with_available_image
 from topologies.provision.owner import lasting_owner
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
 from topologies.provision.running_program import running_home, running_settings
+from topologies.provision.stack_images import with_images
 from topologies.provision.topology import Topology, TopologyArgs
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
@@ -129,11 +129,13 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     stack, absent = instance.stack, absent_hosts()
     engines = _engines(stack, spec, absent)
     rotations = rotation_phases.parse(running_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)
-    states = _states(spec, instance, engines)
+    spec, states = with_images(spec, stack, engines, _states(spec, instance, engines), pulumi.log.info)
     state = joined(states)
-    if instance.resource_prefix:
-        spec = with_available_image(spec, stack, state)
     _check(spec, stack, state.memory_bytes)
+    if spec.monitoring and spec.monitoring.alertmanager:
+        from topologies.monitoring.receiver_check import require_valid_receivers  # noqa: PLC0415 - slow, and few stacks have one
+
+        require_valid_receivers(stack, spec.monitoring.alertmanager)
     placed = _placement(spec, instance, state, absent)
     own = _own_engine(spec)
     states = _with_kept_data(spec, stack, states, engines, placed)
@@ -323,13 +325,14 @@ def _images_as_planned(plan: Plan, states: Iterable[EngineState], engines: Mappi
     """The image of each existing container that is on its planned host, and as planned but for the image."""
     inventory = Inventory.model_validate(outputs.inventory(plan, "", ""))
     nodes = {(node.docker_host, node.container): node for node in inventory.nodes}
+    modules = {node.container: node.labels.get(MODULES_LABEL) for node in plan.nodes}
     images = {}
     for state in states:
         for found in own_containers(plan, state):
             if node := nodes.get((state.docker_host, found.name)):
                 live = live_container(engines[state.docker_host].api.inspect_container(found.name))
                 declared = declared_container(inventory, node)
-                if all(live[name] == declared[name] for name in FIXED):
+                if all(live[name] == declared[name] for name in FIXED) and found.labels.get(MODULES_LABEL) == modules[found.name]:
                     images[found.name] = live["image"]
     return images
 

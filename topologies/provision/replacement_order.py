@@ -3,15 +3,15 @@
 from collections import Counter
 
 from topologies.hosts.engine_state import EngineState
-from topologies.plan.nodes import Plan, PlannedNode
+from topologies.plan.nodes import MODULES_LABEL, Plan, PlannedNode
 from topologies.provision.existing_nodes import ShapeChange
 
 
 def replaced_containers(plan: Plan, state: EngineState) -> frozenset[str]:
-    """Existing containers with another image than the planned one; none while that image still has to be pulled."""
-    wanted = state.images.get(plan.image)
-    names = {node.container for node in plan.nodes}
-    return frozenset(c.name for c in state.containers if c.name in names and wanted and c.image_id != wanted)
+    """Existing containers with another image or other modules than the planned ones."""
+    wanted = {node.container: (state.images.get(plan.image), node.labels.get(MODULES_LABEL)) for node in plan.nodes}
+    found = {container.name: (container.image_id, container.labels.get(MODULES_LABEL)) for container in state.containers}
+    return frozenset(name for name in found.keys() & wanted.keys() if found[name] != wanted[name])
 
 
 def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
@@ -56,6 +56,6 @@ def joining_problem(change: ShapeChange, state: EngineState) -> str | None:
     if not names:
         return None
     return (
-        f"{', '.join(names)} would join in the same `up` in which other containers get a new image, and that is possible only "
-        "while the stack is as declared; undo one of the two changes, run `up`, then make it again"
+        f"{', '.join(names)} would join in the same `up` in which other containers get a new image or other modules, and that "
+        "is possible only while the stack is as declared; undo one of the two changes, run `up`, then make it again"
     )

@@ -10,6 +10,7 @@ import docker
 from requests.exceptions import RequestException
 
 from topologies.byte_sizes import MIB
+from topologies.hosts.container import Mount, temporary_container
 from topologies.hosts.engine_state import EngineState, FoundVolume
 from topologies.hosts.node_containers import relevant_lines
 from topologies.hosts.volume_files import any_image, read_files
@@ -17,26 +18,26 @@ from topologies.plan.config_files import as_file
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.conflicts import of_more_databases
-from topologies.provision.parameter_trial import FOLDER, trial_container
+from topologies.provision.parameter_trial import FOLDER, START_SERVER, trial_description
 from topologies.servers.capacity import TOLERANCE
 
 LOAD_SECONDS = 1800
 KILLED = 128 + 9
-LOAD_SCRIPT = """
+LOAD_SCRIPT = f"""
 printf '%s' "$0" > trial.conf
 manifest=appendonlydir/appendonly.aof.manifest
 if [ "$1" != no ] && [ -e "/stored/$manifest" ]; then
     mkdir appendonlydir && ln -s /stored/appendonlydir/*.*.*.* appendonlydir/
     # A server opens the last file for writing.
-    { cat "/stored/$manifest" && echo 'file trial.aof seq 2000000000 type i'; } > "$manifest" && : > appendonlydir/trial.aof
+    {{ cat "/stored/$manifest" && echo 'file trial.aof seq 2000000000 type i'; }} > "$manifest" && : > appendonlydir/trial.aof
     echo 'appendonly yes' >> trial.conf
 elif [ -e /stored/dump.rdb ]; then
     ln -s /stored/dump.rdb dump.rdb
 fi
-"$(command -v redis-server || command -v valkey-server)" trial.conf >&2 &
+{START_SERVER} >&2 &
 client=$(command -v redis-cli || command -v valkey-cli)
 until "$client" INFO persistence 2>/dev/null | grep -q '^loading:0'; do
-    kill -0 $! 2>/dev/null || { wait $!; exit; }
+    kill -0 $! 2>/dev/null || {{ wait $!; exit; }}
     sleep 0.1
 done
 "$client" INFO memory | sed -n 's/^used_memory://p'
@@ -115,10 +116,10 @@ def _memory_problem(client: docker.DockerClient, plan: Plan, node: PlannedNode, 
 
 def _load(client: docker.DockerClient, plan: Plan, node: PlannedNode, last: LastRun) -> int | str:
     """The bytes that a node's data takes, at most the limit of its container; or why that is not known."""
-    if not client.api.images(plan.image):
-        return f"the image {plan.image} is not there yet"
-    arguments = [LOAD_SCRIPT, as_file(data_node_parameters(plan.spec) | TRIAL_PARAMETERS), last.append_only]
-    with trial_container(client, plan, arguments, {node.volume: {"bind": "/stored", "mode": "ro"}}) as container:
+    arguments = [as_file(data_node_parameters(plan.spec) | TRIAL_PARAMETERS), last.append_only]
+    with temporary_container(
+        client, trial_description(plan, LOAD_SCRIPT, arguments, [Mount(node.volume, "/stored")])
+    ) as container:
         container.start()
         try:
             code = container.wait(timeout=LOAD_SECONDS)["StatusCode"]

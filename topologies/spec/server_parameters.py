@@ -18,6 +18,8 @@ _BY_FIELD = {
     "cluster-enabled": "topology",
     "cluster-node-timeout": "cluster.node_timeout_seconds",
     "cluster-require-full-coverage": "cluster.full_coverage",
+    "loadmodule": "engine.modules",
+    "loadmodule-ex": "engine.modules",
     "maxclients": "limits.files",
     "maxmemory": "memory.maxmemory",
     "maxmemory-policy": "memory.eviction",
@@ -52,7 +54,6 @@ _BY_TOOLKIT = {
     "full copies go straight to the replica, the data volume needs no room for a second copy": ("repl-diskless-sync",),
     "a replica that takes writes loses them at its next full copy": ("replica-read-only",),
     "the toolkit needs the server's own command names": ("rename-command",),
-    "modules are not part of the toolkit's images": ("loadmodule", "loadmodule-ex"),
 }  # fmt: skip
 OWNED: Mapping[str, tuple[str, str]] = {
     **{name: (f"belongs to {field}", f"use {field}") for name, field in _BY_FIELD.items()},

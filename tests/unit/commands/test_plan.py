@@ -135,4 +135,4 @@ def test_it_runs_from_any_folder_and_without_docker(tmp_path: Path) -> None:
     command = [sys.executable, str(PROJECT_FOLDER / "scripts" / "plan.py"), str(CONFIGS / "cluster.yaml")]
     answer = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=30, check=False)
     assert (answer.returncode, answer.stderr) == (ExitCode.OK, "")
-    assert "Stack cluster, topology cluster: 3 shards, each 1 primary and 1 replica; redis 8.0" in answer.stdout
+    assert "Stack cluster, topology cluster: 3 shards, each 1 primary and 1 replica; redis 8.8" in answer.stdout

@@ -121,17 +121,6 @@ def test_a_port_that_another_container_publishes_is_refused_with_its_name() -> N
     assert problem.startswith(f"port {port} for node-1 is published by container web")
 
 
-def test_a_missing_image_of_our_own_names_the_command_that_builds_it() -> None:
-    plan = plan_of("standalone", engine={"name": "valkey", "version": "9.1"})
-    (problem,) = problems(plan, engine_with(plan, images={}))
-    assert problem.endswith("make images ENGINE=valkey-9.1")
-
-
-def test_a_foreign_image_is_left_to_be_pulled() -> None:
-    plan = plan_of("standalone", engine={"image": "redis:8"})
-    assert problems(plan, engine_with(plan, images={})) == ()
-
-
 def test_a_cluster_does_not_become_another_topology_in_place() -> None:
     before, after = plan_of("cluster"), plan_of("sentinel")
     found = problems(after, engine_with(after, containers=standing(before)))
@@ -301,12 +290,6 @@ def test_a_port_is_taken_only_on_the_host_where_the_node_runs() -> None:
     assert problems(plan, *hosts_with(plan, **{other: {"containers": stranger}})) == ()
     (taken,) = problems(plan, *hosts_with(plan, **{node.docker_host: {"containers": stranger}}))
     assert f"port {node.host_port} for {node.name} is published by container web" in taken
-
-
-def test_an_image_that_one_host_lacks_is_a_problem_of_that_host() -> None:
-    plan = plan_of("cluster", tls="required", hosts=HOSTS)
-    (missing,) = problems(plan, *hosts_with(plan, c={"images": {}, "address": "ssh://c"}))
-    assert "is not on the Docker engine at ssh://c; `redis-topologies up --stack shop` copies it there" in missing
 
 
 def test_ports_of_the_backup_agent_and_its_file_servers_are_looked_at_where_they_are_published() -> None:

@@ -1,7 +1,5 @@
 """Declared parameters are tried on a server of their own when they, or the image, are new."""
 
-import dataclasses
-
 from topologies.hosts.engine_state import EngineState, FoundContainer
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, make_plan
@@ -42,8 +40,3 @@ def test_more_open_files_than_by_default_are_tried_since_the_engine_may_have_les
     assert not is_due(plan, state_of(plan, plan))
     fewer = plan_of(limits={"files": 10000}, parameters={"hz": 20})
     assert fewer.carrier_labels == parameters.carrier_labels
-
-
-def test_an_image_that_is_still_to_be_pulled_cannot_be_tried() -> None:
-    plan = plan_of(parameters={"hz": 20})
-    assert not is_due(plan, dataclasses.replace(state_of(plan), images={}))

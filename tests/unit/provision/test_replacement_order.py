@@ -67,8 +67,14 @@ def test_a_node_that_failed_to_come_back_is_replaced_before_any_other() -> None:
 def test_only_containers_with_another_image_than_the_planned_one_are_replaced() -> None:
     plan = plan_of("replication")
     assert replaced_containers(plan, engine_with(plan, images={"node-2": NEW})) == {"redis-shop-node-1", "redis-shop-node-3"}
-    unknown = dataclasses.replace(engine_with(plan), images={})
-    assert replaced_containers(plan, unknown) == frozenset(), "an image that is still to be pulled cannot be compared"
+
+
+def test_other_modules_replace_the_data_nodes_and_no_sentinel() -> None:
+    plan = plan_of("sentinel")
+    state = engine_with(plan, images=dict.fromkeys((node.name for node in plan.nodes), NEW))
+    with_module = plan_of("sentinel", engine={"modules": ["/own.so"]})
+    assert replaced_containers(plan, state) == frozenset()
+    assert replaced_containers(with_module, state) == {node.container for node in plan.data_nodes}
 
 
 def volumes_of(plan: Plan, unused: tuple[str, ...] = ()) -> tuple[FoundVolume, ...]:

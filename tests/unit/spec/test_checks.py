@@ -5,7 +5,6 @@ from typing import Any
 import pytest
 
 from topologies.spec.checks import check
-from topologies.spec.checks.engine import OLDEST_VERSIONS, OWN_VERSIONS
 from topologies.spec.fields.stack import Spec
 
 GIB = 1024**3
@@ -164,13 +163,13 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         "standalone",
         {"users": {"reports": "~report:* %R~* &news +@read -keys +client|id +select|0 (~own:* +@write)"}},
         {"users": {"reports": "~report:* +@reed"}},
-        'users.reports is "~report:* +@reed" but redis 8.0 has no category @reed; did you mean +@read?',
+        'users.reports is "~report:* +@reed" but redis 8.8 has no category @reed; did you mean +@read?',
     ),
     (
         "standalone",
         {"users": {"reports": "+get"}},
         {"users": {"reports": "~* +gett"}},
-        'users.reports is "~* +gett" but redis 8.0 has no command gett; did you mean +get?',
+        'users.reports is "~* +gett" but redis 8.8 has no command gett; did you mean +get?',
     ),
     (
         "standalone",
@@ -351,28 +350,21 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
     ),
     (
         "cluster",
-        {"engine": {"version": "7.0"}},
-        {"engine": {"version": "7.2"}},
-        "engine.version is 7.2 but the toolkit has images of redis 7.0, redis 8.0, valkey 8.1 or valkey 9.1; "
-        "use 7.0 or 8.0, or name an image in engine.image",
-    ),
-    (
-        "cluster",
         {"engine": {"user": "redis"}},
         {"engine": {"user": "app"}},
-        "engine.user is app but the toolkit's own image runs its server as redis; remove it, or name an image in engine.image",
+        "engine.user is app but the default images run their server as redis; remove it, or name an image in engine.image",
     ),
     (
         "cluster",
         {"engine": {"image": "redis:7.2", "version": "7.2"}},
         {"engine": {"image": "redis:6.2", "version": "6.2"}},
-        "engine.version is 6.2 but the toolkit needs commands of redis 7.0; use an image with 7.0 or later, for example 8.0",
+        "engine.version is 6.2 but the toolkit needs commands of redis 7.0; use 7.0 or later, for example 8.8",
     ),
     (
         "cluster",
         {"engine": {"image": f"registry.example:5000/team/redis:8.0@sha256:{DIGEST}"}},
         {"engine": {"image": "Redis 8"}},
-        'engine.image is "Redis 8" but is not the name of an image; write for example redis:8.0 or host:5000/redis:8.0',
+        'engine.image is "Redis 8" but is not the name of an image; write for example redis:8.8 or host:5000/redis:8.8',
     ),
     (
         "cluster",
@@ -662,13 +654,13 @@ DOUBTED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         "cluster",
         {"engine": {"image": "redis:8.0"}},
         {"engine": {"image": "redis"}},
-        "engine.image is redis, so its content can change under a running stack; name a version, for example redis:8.0",
+        "engine.image is redis, so its content can change under a running stack; name a version, for example redis:8.8",
     ),
     (
         "cluster",
         {"engine": {"image": f"redis@sha256:{DIGEST}"}},
         {"engine": {"image": "redis:latest"}},
-        "engine.image is redis:latest, so its content can change under a running stack; name a version, for example redis:8.0",
+        "engine.image is redis:latest, so its content can change under a running stack; name a version, for example redis:8.8",
     ),
     (
         "cluster",
@@ -786,8 +778,3 @@ def test_all_broken_rules_are_listed_at_once() -> None:
         "sentinel", {"sentinel": {"quorum": 4}, "network": {"port_base": 65500}, **RDB, "restart": "immediate", "shards": 3}
     )
     assert [sentence.split(" ")[0] for sentence in found] == ["shards", "sentinel.quorum", "restart", "network.port_base"]
-
-
-def test_own_versions_are_not_older_than_the_oldest() -> None:
-    for engine, versions in OWN_VERSIONS.items():
-        assert all(tuple(map(int, version.split("."))) >= OLDEST_VERSIONS[engine] for version in versions)

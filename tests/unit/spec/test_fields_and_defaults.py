@@ -86,7 +86,7 @@ def test_the_version_follows_the_engine(engine: str, version: str) -> None:
         {"network": {"publish": 1}},
         {"persistence": {"rdb": {"save": [[0, 1]]}}},
         {"persistence": {"rdb": {"save": [[60]]}}},
-        {"engine": {"version": "8"}},
+        {"engine": {"version": "8.x"}},
         {"sentinel": {"service": "a b"}},
         {"parameters": {"hz": None}},
         {"unknown": 1},

@@ -62,7 +62,7 @@ def test_values_mean_what_they_look_like() -> None:
 
 
 def test_a_version_keeps_its_last_zero() -> None:
-    assert "engine.version is 8.10 but the toolkit has images of" in problems("topology: cluster\nengine: {version: 8.10}")[0]
+    assert parse_spec("topology: cluster\nengine: {version: 8.10}").spec.engine.version == "8.10"
 
 
 @pytest.mark.parametrize(

@@ -1,21 +1,19 @@
 """Extra server parameters are checked against what the servers of each version really know."""
 
-import csv
 from typing import Any
 
 import pytest
 
-from topologies.paths import PROJECT_FOLDER
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import make_plan
 from topologies.security.acl_rules import DATA_NODES
-from topologies.spec.checks.engine import OWN_VERSIONS
 from topologies.spec.checks.parameters import parameters as check_parameters
-from topologies.spec.fields.stack import DEFAULT_VERSIONS, Spec
+from topologies.spec.engine_versions import TESTED
+from topologies.spec.fields.stack import Spec
 from topologies.spec.server_parameters import OWNED, catalogue, parameter_text, recorded
 
-ENGINES = [(name, version) for name, versions in OWN_VERSIONS.items() for version in versions]
+ENGINES = [(server.name, server.version) for server in TESTED]
 
 
 def spec(parameters: dict[str, Any], **engine: str) -> Spec:
@@ -54,15 +52,15 @@ def test_parameters_that_every_engine_takes_pass(name: str, version: str, parame
 @pytest.mark.parametrize(
     ("parameters", "sentence"),
     [
-        ({"maxmemory-smples": 5}, "parameters.maxmemory-smples is not a parameter of redis 8.0; did you mean maxmemory-samples?"),
+        ({"maxmemory-smples": 5}, "parameters.maxmemory-smples is not a parameter of redis 8.8; did you mean maxmemory-samples?"),
         (
             {"nothing-like-it-at-all": 1},
-            "parameters.nothing-like-it-at-all is not a parameter of redis 8.0; "
-            "see topologies/node/parameters/redis-8.0.json for those it has",
+            "parameters.nothing-like-it-at-all is not a parameter of redis 8.8; "
+            "remove it; CONFIG GET * lists those that a server has",
         ),
         (
             {"cluster-databases": 2},
-            "parameters.cluster-databases is not a parameter of redis 8.0; remove it, or use an engine that knows it: valkey 9.1",
+            "parameters.cluster-databases is not a parameter of redis 8.8; remove it, or use an engine that knows it: valkey 9.1",
         ),
         ({"HZ": 20}, "parameters is HZ, which cannot be the name of a parameter; did you mean hz?"),
         ({"a\nb": 20}, 'parameters is "a\\nb", which cannot be the name of a parameter; use letters, digits and hyphens'),
@@ -153,15 +151,11 @@ def test_what_changes_live_and_what_is_fixed_at_boot_is_known(name: str, version
 
 def test_io_threads_can_change_live_only_where_the_server_says_so() -> None:
     live = {engine: found.live for engine in ENGINES if (known := catalogue(*engine)) and (found := known.find("io-threads"))}
-    assert live == {("redis", "7.0"): False, ("redis", "8.0"): False, ("valkey", "8.1"): False, ("valkey", "9.1"): True}
+    assert [engine for engine, is_live in live.items() if is_live] == [("valkey", "9.1")]
 
 
-def test_there_is_a_list_for_every_version_that_has_an_image_and_for_the_defaults() -> None:
+def test_there_is_a_list_for_every_tested_version() -> None:
     assert sorted(recorded()) == sorted(ENGINES)
-    assert all(version in OWN_VERSIONS[name] for name, version in DEFAULT_VERSIONS.items())
-    with (PROJECT_FOLDER / "images" / "images.tsv").open() as table:
-        rows = [row for row in csv.reader(table, delimiter="\t") if not row[0].startswith("#")]
-    assert sorted((row[4], row[5]) for row in rows if row[4] != "-") == sorted(ENGINES)
 
 
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])

@@ -16,7 +16,6 @@ from topologies.pulumi_cli.backend import local_backend
 SCRIPTS = sorted(
     [
         *PROJECT_FOLDER.glob("toolchain/**/*.sh"),
-        PROJECT_FOLDER / "images" / "build.sh",
         PROJECT_FOLDER / "env.sh",
         PROJECT_FOLDER / ".ci" / "run",
     ]

@@ -3,14 +3,13 @@
 import re
 from collections.abc import Iterator
 
-from topologies.spec.field_paths import listed
-from topologies.spec.fields.stack import DEFAULT_VERSIONS, Spec
+from topologies.spec.engine_versions import OLDEST_VERSIONS, tested_versions, version_key
+from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
-OWN_VERSIONS = {"redis": ("7.0", "8.0"), "valkey": ("8.1", "9.1")}
-"""Engine versions that the toolkit builds images of (images/images.tsv)."""
-OLDEST_VERSIONS = {"redis": (7, 0), "valkey": (7, 2)}
-"""Before Redis 7.0 there is no CLUSTER ADDSLOTSRANGE and no ACL selectors; Valkey starts with 7.2."""
+OWN_VERSIONS = {name: tested_versions(name)[::-1] for name in OLDEST_VERSIONS}
+MODULE = re.compile(r"(?:[A-Za-z][\w.-]*|/[\w./+-]+)(?: (?!--)[\w./:=+@%-]+)*", re.ASCII)
+"""A name or an absolute path, and arguments. The start script splits them at spaces and commas."""
 IMAGE = re.compile(
     r"^(?:[a-zA-Z0-9.-]+(?::\d+)?/)?[a-z0-9]+(?:[._-]+[a-z0-9]+)*(?:/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*"
     r"(?P<tag>:[\w][\w.-]{0,127})?(?P<digest>@sha256:[0-9a-f]{64})?$"
@@ -19,47 +18,40 @@ USER = re.compile(r"^(?:[a-z_][a-z0-9_-]{0,31}|\d{1,10})(?::(?:[a-z_][a-z0-9_-]{
 
 
 def engine_and_image(spec: Spec) -> Iterator[SpecFinding]:
-    engine, own = spec.engine, OWN_VERSIONS[spec.engine.name]
-    oldest = OLDEST_VERSIONS[engine.name]
+    engine, oldest = spec.engine, OLDEST_VERSIONS[spec.engine.name]
+    if version_key(engine.version) < version_key(oldest):
+        yield refuse(
+            "engine.version",
+            engine.version,
+            f"but the toolkit needs commands of {engine.name} {oldest}",
+            f"use {oldest} or later, for example {tested_versions(engine.name)[0]}",
+            "engine.name",
+        )
+    for module in engine.modules or ():
+        if not MODULE.fullmatch(module):
+            remedy = "write for example json, or /opt/module.so with arguments of letters, digits and ./:=+@%-"
+            yield refuse("engine.modules", module, "which is neither the name nor the absolute path of a module", remedy)
     if not engine.image:
-        if engine.version not in own:
-            all_own = listed(f"{name} {version}" for name, versions in OWN_VERSIONS.items() for version in versions)
-            yield refuse(
-                "engine.version",
-                engine.version,
-                f"but the toolkit has images of {all_own}",
-                f"use {listed(own)}, or name an image in engine.image",
-                "engine.name",
-                "engine.image",
-            )
         if engine.user not in (None, engine.name):
             yield refuse(
                 "engine.user",
                 engine.user,
-                f"but the toolkit's own image runs its server as {engine.name}",
+                f"but the default images run their server as {engine.name}",
                 "remove it, or name an image in engine.image",
                 "engine.image",
             )
         return
-    if tuple(map(int, engine.version.split("."))) < oldest:
-        yield refuse(
-            "engine.version",
-            engine.version,
-            f"but the toolkit needs commands of {engine.name} {oldest[0]}.{oldest[1]}",
-            f"use an image with {oldest[0]}.{oldest[1]} or later, for example {DEFAULT_VERSIONS[engine.name]}",
-            "engine.name",
-        )
     match = IMAGE.fullmatch(engine.image)
     if match is None:
         yield refuse(
-            "engine.image", engine.image, "but is not the name of an image", "write for example redis:8.0 or host:5000/redis:8.0"
+            "engine.image", engine.image, "but is not the name of an image", "write for example redis:8.8 or host:5000/redis:8.8"
         )
     elif match["digest"] is None and match["tag"] in (None, ":latest"):
         yield warn(
             "engine.image",
             engine.image,
             "so its content can change under a running stack",
-            "name a version, for example redis:8.0",
+            "name a version, for example redis:8.8",
         )
     user = engine.user
     if user is not None and not USER.fullmatch(user):

@@ -1,10 +1,11 @@
 """The `parameters` of a spec: names, types and ranges against what the declared engine version knows."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from topologies.byte_sizes import parse_bytes
 from topologies.spec.field_paths import listed, near
+from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.stack import ParameterValue, Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
 from topologies.spec.server_parameters import OWNED, SERVER_SIZE, Catalogue, Parameter, catalogue, parameter_text, recorded
@@ -12,22 +13,46 @@ from topologies.spec.server_parameters import OWNED, SERVER_SIZE, Catalogue, Par
 TUNABLE_TLS = ("tls-cipher", "tls-prefer", "tls-protocols", "tls-session")
 _SAFE_NAME = re.compile(r"^[a-z0-9][a-z0-9._-]*$")
 _UNSAFE_VALUE = re.compile(r"[\x00-\x1f\x7f\"'\\]")
+_MODULE_PARAMETER = re.compile(r"(?:search|ts|bf|cf)-|\w+\.")
+"""Of the modules in the official images of Redis, or of any module as MODULE.NAME."""
 _SECRET = re.compile(r"pass|auth$")
 
 
 def parameters(spec: Spec) -> Iterator[SpecFinding]:
-    known = catalogue(spec.engine.name, spec.engine.version)
+    """What no recorded list can judge is tried on a server before any node gets it (`provision/parameter_trial.py`)."""
+    engine = spec.engine
+    catalogues = [catalogue(engine.name, version) for version in engine.versions_to_check]
+    yield from _eviction(spec, catalogues)
     for name, value in spec.parameters.items():
-        yield from _problems(spec, name, value, known)
-    if known is None and spec.parameters and spec.engine.image:
-        versions = listed(f"{engine} {version}" for engine, version in recorded())
+        judges = [None] if _may_be_of_image(engine, name, catalogues) else catalogues
+        problems = [next(_problems(spec, name, value, known), None) for known in judges]
+        if problems[0] and all(problems):
+            yield problems[0]
+    if spec.parameters and not all(catalogues):
+        versions = listed(f"{name} {version}" for name, version in recorded())
         yield warn(
             "engine.version",
-            spec.engine.version,
+            engine.version,
             f"whose parameters are not on record, so {listed(spec.parameters)} cannot be checked here",
-            f"try them first: a server does not start with a parameter that it does not know; on record are {versions}",
+            f"`redis-topologies up` tries them on a server first; on record are {versions}",
             "parameters",
         )
+
+
+def _may_be_of_image(engine: EngineSpec, name: str, catalogues: Sequence[Catalogue | None]) -> bool:
+    if any(known and known.find(name) for known in catalogues):
+        return False
+    return engine.is_known_from_image_only or (engine.modules != () and bool(_MODULE_PARAMETER.match(name)))
+
+
+def _eviction(spec: Spec, catalogues: Sequence[Catalogue | None]) -> Iterator[SpecFinding]:
+    def has_policy(known: Catalogue | None) -> bool:
+        return known is None or spec.memory.eviction in known.parameters["maxmemory-policy"].choices
+
+    if not any(map(has_policy, catalogues)) and not (spec.engine.image and spec.engine.is_version_open):
+        able = [f"{name} {version}" for name, version in recorded() if has_policy(catalogue(name, version))]
+        remedy = f"use {spec.memory.eviction.partition('-')[0]}-lru, or an engine that has it: {listed(able)}"
+        yield refuse("memory.eviction", spec.memory.eviction, f"but {spec.engine.title} has no such policy", remedy, "engine")
 
 
 def _problems(spec: Spec, name: str, value: ParameterValue, known: Catalogue | None) -> Iterator[SpecFinding]:
@@ -52,21 +77,20 @@ def _problems(spec: Spec, name: str, value: ParameterValue, known: Catalogue | N
     elif current != name:
         yield refuse(path, shown, f"but {name} is an old name of {current}", f"use parameters.{current}")
     elif (parameter := known.find(name)) is None:
-        yield _unknown(spec, name)
+        yield _unknown(name, known)
     elif wrong := _wrong_value(parameter, value):
         yield refuse(path, shown, *wrong)
 
 
-def _unknown(spec: Spec, name: str) -> SpecFinding:
-    engine, version = spec.engine.name, spec.engine.version
+def _unknown(name: str, known: Catalogue) -> SpecFinding:
+    engine, version = known.engine, known.version
     elsewhere = [f"{e} {v}" for e, v in recorded() if (other := catalogue(e, v)) and other.find(name)]
-    known = catalogue(engine, version)
     if elsewhere:
         remedy = f"remove it, or use an engine that knows it: {listed(elsewhere)}"
-    elif meant := near(name, known.parameters if known else ()):
+    elif meant := near(name, known.parameters):
         remedy = f"did you mean {meant}?"
     else:
-        remedy = f"see topologies/node/parameters/{engine}-{version}.json for those it has"
+        remedy = "remove it; CONFIG GET * lists those that a server has"
     return refuse(f"parameters.{name}", NO_VALUE, f"is not a parameter of {engine} {version}", remedy)
 
 

@@ -1,0 +1,207 @@
+"""Settles what a spec leaves open about its engine: version, image and modules.
+
+A new stack gets the best that can be had. One that has run keeps what its nodes have recorded on their volumes.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import Any
+
+from topologies.errors import InvalidInput
+from topologies.hosts.engine_state import EngineState, joined, stack_of
+from topologies.hosts.image_facts import ImageFacts
+from topologies.hosts.image_recipes import KIND_LABEL
+from topologies.hosts.images import to_stderr
+from topologies.hosts.node_images import Candidate, candidates_of, obtain, obtain_first
+from topologies.hosts.volume_files import parse_identity, read_files
+from topologies.plan.nodes import LABEL_PREFIX, MODULES_LABEL
+from topologies.progress import Report
+from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image, candidate_releases, official_image
+from topologies.spec.engine_versions import UNRECORDED_VERSIONS, Release, release, version_key, version_notes
+from topologies.spec.field_paths import listed
+from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
+from topologies.spec.fields.stack import Spec
+
+
+@dataclass(frozen=True)
+class FormerEngine:
+    """What the nodes of a stack ran last."""
+
+    release: Release
+    image: str
+    modules: tuple[str, ...] = ()
+
+
+def with_engine(
+    spec: Spec, stack: str, clients: Mapping[str, Any], report: Report = to_stderr, former: FormerEngine | None = None
+) -> Spec:
+    """The spec with its engine settled, and the image on the engines of `clients`, which are by host. Without `former` it is new.
+
+    Raises Unreachable when there is no image, and InvalidInput when that does not fit the spec.
+    """
+    declared = spec.engine
+    where = list(clients.values()), [spec.hosts[name].docker for name in clients if name in spec.hosts]
+    if declared.image:
+        image, facts = declared.image, obtain(declared.image, *where, report)
+    else:
+        image, facts = obtain_first(candidates(declared, former), *where, report)
+    modules = settled_modules(declared.modules, image, facts, former)
+    engine = declared.with_fields(name=facts.name, version=facts.release.version, image=image, modules=modules)
+    _require_user(engine, facts)
+    if former and not spec.change.accept_loss:
+        _require_former_modules(stack, former, modules)
+    for note in notes(declared, engine, facts):
+        report(note)
+    return spec.model_copy(update={"engine": engine})
+
+
+def candidates(declared: EngineSpec, former: FormerEngine | None) -> list[Candidate]:
+    """The images that a stack may get when its spec names none, best first."""
+    if former is None or former.release.name != declared.name or not declared.allows(former.release.version):
+        return candidates_of(candidate_releases(declared))
+    repository, kept = former.image.rpartition(":")[0], former.release
+    same = [image for image in (official_image(kept), built_image(kept)) if image.rpartition(":")[0] == repository]
+    return [(kept, image) for image in same] or candidates_of([kept])
+
+
+def settled_modules(
+    declared: tuple[str, ...] | None, image: str, facts: ImageFacts, former: FormerEngine | None
+) -> tuple[str, ...]:
+    """Each module as a path and its arguments. Raises InvalidInput for a name that the image does not have. Pure."""
+    if declared is None and former:  # another image may keep them in another folder
+        moved = {_file(path): path for path in facts.modules}
+        return tuple(" ".join((moved.get(_file(entry), entry.split()[0]), *entry.split()[1:])) for entry in former.modules)
+    by_path: dict[str, str] = {}
+    for entry in (ALL_MODULES,) if declared is None else declared:
+        name, *arguments = entry.split()
+        if name.lower() == ALL_MODULES:
+            by_path = {path: path for path in facts.modules} | by_path
+        else:
+            path = name if name.startswith("/") else _bundled(name, image, facts)
+            by_path[path] = " ".join((path, *arguments))
+    return tuple(by_path.values())
+
+
+def _bundled(name: str, image: str, facts: ImageFacts) -> str:
+    """`json` is rejson.so in one image and libjson.so in another."""
+    matching = [path for path in facts.modules if _stem(path).endswith(_stem(name))]
+    if len(matching) != 1:
+        has = f"use {listed(map(_stem, facts.modules))}" if facts.modules else "the official images of Redis 8 have some"
+        raise InvalidInput(
+            f"engine.modules names {name}, which is {'more than one' if matching else 'no'} module of the image {image}; {has}, "
+            "or give the path of a module in the image"
+        )
+    return matching[0]
+
+
+def _file(module: str) -> str:
+    return PurePosixPath(module.split(maxsplit=1)[0]).name
+
+
+def _stem(module: str) -> str:
+    return _file(module).lower().removesuffix(".so")
+
+
+def _require_user(engine: EngineSpec, facts: ImageFacts) -> None:
+    user = (engine.user or engine.name).partition(":")[0]
+    if not user.isdecimal() and user not in facts.users:
+        raise InvalidInput(f"the image {engine.image} has no user {user}; set engine.user to the one that owns /data in it")
+
+
+def _require_former_modules(stack: str, former: FormerEngine, modules: Sequence[str]) -> None:
+    if gone := [_file(module) for module in former.modules if _file(module) not in map(_file, modules)]:
+        raise InvalidInput(
+            f"stack {stack} has run with {', '.join(gone)}, and a server does not load data that an absent module has written, "
+            "often not even an empty snapshot; keep it in engine.modules. If it stores nothing, set change.accept_loss"
+        )
+
+
+def notes(declared: EngineSpec, engine: EngineSpec, facts: ImageFacts) -> Iterator[str]:
+    """Pure but for the date."""
+    if not declared.allows(engine.version) or ("name" in declared.model_fields_set and declared.name != engine.name):
+        yield f"the image {engine.image} contains {facts.release}, and that counts; correct engine.name and engine.version"
+    yield from version_notes(engine.name, engine.version)
+    unused = [_stem(path) for path in facts.modules if _file(path) not in map(_file, engine.modules or ())]
+    if unused and declared.modules is None:
+        yield (
+            f"the image has modules that this stack does not load ({', '.join(unused)}); `engine.modules: all` loads them for "
+            "good, replacing one node at a time, and `engine.modules: none` ends this note"
+        )
+
+
+def former_engine(
+    spec: Spec, stack: str, clients: Mapping[str, Any], states: Sequence[EngineState], report: Report = to_stderr
+) -> FormerEngine | None:
+    """None when no node of the stack has left data. Running nodes count before stopped ones, then the newest version."""
+    for is_running in (True, False):
+        identities = [
+            identity
+            for state in states
+            if (volumes := _running_volumes(stack, state) if is_running else _data_volumes(stack, state))
+            for identity in _identities(spec, stack, clients[state.docker_host], state, volumes, report)
+        ]
+        if identities:
+            return recorded_engine(spec.engine.name, identities, stack, joined(states))
+    return None
+
+
+def recorded_engine(declared_name: str, identities: Sequence[Mapping[str, str]], stack: str, state: EngineState) -> FormerEngine:
+    """What the identities on a stack's volumes say. Earlier releases recorded no image and no modules. Pure."""
+
+    def release_of(identity: Mapping[str, str]) -> Release:
+        name = identity.get("engine") or declared_name
+        return release(name, identity.get("version") or UNRECORDED_VERSIONS[name])
+
+    newest = max(identities, key=lambda identity: version_key(release_of(identity).version))
+    modules = max((tuple(filter(None, identity.get("modules", "").split(","))) for identity in identities), key=len)
+    return FormerEngine(release_of(newest), newest.get("image") or _unrecorded_image(release_of(newest), stack, state), modules)
+
+
+def _unrecorded_image(server: Release, stack: str, state: EngineState) -> str:
+    """Earlier releases used the built image, and in other Pulumi programs the official one where that was missing."""
+    official, built = official_image(server), built_image(server)
+    if nodes := [found for found in state.containers if stack_of(found.labels) == stack and _holds_data(found.labels)]:
+        is_official = all(found.image_id == state.images.get(official) or KIND_LABEL not in found.labels for found in nodes)
+    else:
+        is_official = official in state.images and not any(name.endswith(built) for name in state.images)
+    return official if is_official else built
+
+
+def _holds_data(labels: Mapping[str, str]) -> bool:
+    return labels.get(f"{LABEL_PREFIX}.shard", "0") != "0"
+
+
+def _data_volumes(stack: str, state: EngineState) -> list[str]:
+    """Also those without labels, which the stack adopts by their names."""
+    return [
+        volume.name
+        for volume in state.volumes
+        if volume.name.startswith(f"redis-{stack}-node-") and stack_of(volume.labels) in (stack, None)
+    ]
+
+
+def _running_volumes(stack: str, state: EngineState) -> list[str]:
+    """That of one node for each image and set of modules, so that a large stack costs no more than a small one."""
+    volumes = _data_volumes(stack, state)
+    kinds = {
+        (found.image_id, found.labels.get(MODULES_LABEL)): volume
+        for found in state.containers
+        if found.running and (volume := f"{found.name}-data") in volumes
+    }
+    return list(kinds.values())
+
+
+def _identities(
+    spec: Spec, stack: str, client: Any, state: EngineState, volumes: Sequence[str], report: Report
+) -> list[dict[str, str]]:
+    """Of those volumes that a server has used. Reading them takes an image, any image."""
+    image = next(iter(sorted(state.images, key=lambda name: BUILT_REPOSITORY not in name)), None) or spec.engine.image
+    if image is None:
+        image, _ = obtain_first(candidates_of(candidate_releases(spec.engine)), [client], (), report)
+    elif not state.images:
+        obtain(image, [client], (), report)
+    texts = read_files(client, stack, volumes, image, "identity")
+    without = [volume for volume, text in texts.items() if text is None]
+    used = [volume for volume, text in read_files(client, stack, without, image, "server.conf").items() if text]
+    return [*filter(None, map(parse_identity, texts.values())), *({} for _ in used)]

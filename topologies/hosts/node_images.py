@@ -1,0 +1,74 @@
+"""Gets a node image of an engine version: the official one where a registry answers, else one built from packages."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from topologies.errors import InvalidInput, Unreachable
+from topologies.hosts.image_facts import ImageFacts, read_facts
+from topologies.hosts.images import provide_image, provide_on_hosts, to_stderr
+from topologies.progress import Report
+from topologies.spec.engine_candidates import candidate_images
+from topologies.spec.engine_versions import Release, release, tested_versions, version_key
+from topologies.stack.inventory import Engine
+
+Candidate = tuple[Release, str]
+"""An image, and the release that it must contain."""
+
+
+def candidates_of(releases: Iterable[Release]) -> list[Candidate]:
+    return [(server, image) for server in releases for image in candidate_images(server)]
+
+
+def obtain(image: str, clients: Sequence[Any], addresses: Sequence[str], report: Report) -> ImageFacts:
+    """Provide an image on the engines of `clients`, and ask it what it is. `addresses` are theirs; none for a single engine.
+
+    Raises Unreachable, or InvalidInput for an image that nodes cannot run.
+    """
+    if addresses:
+        provide_on_hosts(addresses, image, report)
+    else:
+        provide_image(clients[0], image, report)
+    first, *others = (read_facts(client, image) for client in clients)
+    if different := next((facts for facts in others if (facts.release, facts.modules) != (first.release, first.modules)), None):
+        raise InvalidInput(
+            f"the image {image} differs among the hosts ({first.name} {first.version}, {different.name} {different.version}); "
+            f"run `docker pull {image}` on each"
+        )
+    return first
+
+
+def obtain_first(
+    candidates: Sequence[Candidate], clients: Sequence[Any], addresses: Sequence[str], report: Report
+) -> tuple[str, ImageFacts]:
+    """The first image that can be had. Raises Unreachable with the reason for each."""
+    reasons: dict[Release, list[str]] = {}
+    for server, image in candidates:
+        try:
+            facts = obtain(image, clients, addresses, report)
+        except Unreachable as error:
+            reasons.setdefault(server, []).append(str(error))
+            continue
+        if facts.release != server:
+            reasons.setdefault(server, []).append(f"the image {image} contains {facts.release}")
+            continue
+        if (best := candidates[0][0]) != server:
+            report(f"using {server}, because {best} cannot be had: {'; '.join(reasons[best])}")
+        return image, facts
+    listed = "".join(f"\n  - {reason}" for failed in reasons.values() for reason in failed)
+    raise Unreachable(
+        f"there is no image of {' or '.join(map(str, reasons))}:{listed}\n"
+        "Give the Docker engine access to a registry, or name an image that it has or can pull in engine.image"
+    )
+
+
+def engine_for(client: Any, name: str, version: str, report: Report = to_stderr) -> Engine:
+    """A server that reads the data of another: of its version, else of a later tested one, with its image's modules.
+
+    Raises Unreachable.
+    """
+    later = [tested for tested in reversed(tested_versions(name)) if version_key(tested) > version_key(version)]
+    own = [release(name, version)] if version_key(version) >= version_key(tested_versions(name)[-1]) else []
+    releases = [*own, *(release(name, tested) for tested in later)]
+    image, facts = obtain_first(candidates_of(releases), [client], (), report)
+    image_id = client.api.inspect_image(image)["Id"]
+    return Engine(name=facts.name, version=facts.version, image=image, image_id=image_id, modules=facts.modules)
