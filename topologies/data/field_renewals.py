@@ -6,8 +6,6 @@ reaches such a field, so the replacements use it first.
 """
 
 import hashlib
-from collections.abc import Sequence
-from pathlib import Path
 
 from topologies.data.file_formats import encode_command
 
@@ -40,9 +38,3 @@ def _set_without_condition(words: list[bytes]) -> bytes:
 
 
 REPLACEMENTS = {b"HPERSIST": _persist, b"HINCRBY": _increment, b"HSETEX": _set_without_condition}
-
-
-def keep_renewals_in(paths: Sequence[Path]) -> None:
-    from topologies.data.append_only_rewrite import rewrite_in_place  # noqa: PLC0415 - it imports this module
-
-    rewrite_in_place(paths)
