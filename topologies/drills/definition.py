@@ -21,7 +21,7 @@ CATALOGUE = Path(__file__).with_name("catalogue")
 Action = Literal[
     "kill", "kill-held", "hang", "stop", "partition", "loss", "slow-link", "flapping", "slow-consumer", "switchover", "reshard",
     "remove", "rolling-restart", "power-loss", "fill-disk", "lose-data", "corrupt-backup", "flush", "rotate-passwords",
-    "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host",
+    "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host", "kill-endpoint",
 ]  # fmt: skip
 """`topologies.drills.faults.create` has a fault for each."""
 Seconds = Annotated[float, Field(ge=0, le=600)]
@@ -123,6 +123,11 @@ class Drill(_Model):
         deletes_a_copy = self.fault.do in ("remove", "lose-host")
         if (needed := max(self.fault.companions, int(deletes_a_copy))) > inventory.replicas:
             return f"{self.name} needs {plural(needed, 'replica')}, and {stack} has {inventory.replicas}"
+        return self._missing_feature(inventory)
+
+    def _missing_feature(self, inventory: Inventory) -> str | None:
+        if self.fault.do == "kill-endpoint" and not inventory.endpoints:
+            return f"{self.name} needs an endpoint, and {inventory.stack} has none; add `endpoint: {{}}` to its spec"
         if self.fault.do == "enable-tls":
             return self._tls_obstacle(inventory)
         if self.fault.do in ("rotate-certificates", "rotate-ca"):

@@ -34,7 +34,7 @@ FAILING_OVER = {"sentinel", "cluster"}
         ("rotate-certificates", ALL), ("rotate-ca", ALL), ("enable-tls", ALL),
         ("lose-host", REPLICATED), ("lose-zone", REPLICATED),
         ("reboot-host", FAILING_OVER), ("isolate-host", FAILING_OVER), ("slow-host", FAILING_OVER),
-        ("reboot-all", FAILING_OVER), ("drain-host", FAILING_OVER),
+        ("reboot-all", FAILING_OVER), ("drain-host", FAILING_OVER), ("crash-endpoint", {"replication", "sentinel"}),
     ],
 )  # fmt: skip
 def test_the_catalogue_has_a_drill_for_every_topology_where_it_makes_sense(name: str, topologies: set[str]) -> None:

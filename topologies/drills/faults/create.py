@@ -11,6 +11,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import CorruptBackup, LoseData
 from topologies.drills.faults.disk import FillDisk, PowerLoss
 from topologies.drills.faults.encryption import EnableTls
+from topologies.drills.faults.endpoints import endpoints_as_nodes
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.host_drain import DrainHost
 from topologies.drills.faults.host_loss import LoseHost, PowerSwitch
@@ -53,6 +54,8 @@ def create_fault(drill: Drill, scene: Scene, targets: Targets) -> Fault:
     """The fault of a drill on these nodes."""
     if drill.fault.do == "hang" and drill.then == "takeover":
         return HangUntilRestart(scene.containers, targets)
+    if drill.fault.target in ("host", "zone") and drill.fault.do in ("lose-host", "partition", "stop"):
+        targets = [*targets, *endpoints_as_nodes(scene.containers, {node.docker_host for node in targets})]
     return FAULTS[drill.fault.do](scene, drill.fault, targets)
 
 
@@ -63,7 +66,8 @@ def _other_side(scene: Scene, targets: Targets) -> list[str]:
     network = inventory.network.subnet.rpartition(".")[0]
     clients = [f"{network}.{MAIN_OCTET}"] if scene.clients_in_network else []
     gateway = [f"{network}.1"] if scene.has_host_clients or not scene.clients_in_network else []
-    return [*(node.address for node in inventory.nodes if node.name not in names), *clients, *gateway]
+    servers = [*inventory.nodes, *endpoints_as_nodes(scene.containers)]
+    return [*(node.address for node in servers if node.name not in names), *clients, *gateway]
 
 
 def _partition(scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
@@ -90,6 +94,9 @@ def _slow_consumer(scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
 
 FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     "kill": lambda scene, _plan, targets: Kill(scene.containers, targets),
+    "kill-endpoint": lambda scene, _plan, _targets: Kill(
+        scene.containers, endpoints_as_nodes(scene.containers, [scene.access.inventory.helper_host])
+    ),
     "kill-held": lambda scene, _plan, targets: KillAndKeepDown(scene.containers, targets),
     "lose-host": lambda scene, _plan, targets: LoseHost(scene.containers, targets, scene.power),
     "drain-host": lambda scene, _plan, targets: DrainHost(scene.containers, targets, scene.access),

@@ -2,6 +2,7 @@
 
 from topologies.drills import lock, twin
 from topologies.drills.faults.containers import PURPOSE, StackContainers
+from topologies.drills.faults.endpoints import endpoints_as_nodes
 from topologies.drills.faults.network import remove_rules
 from topologies.drills.faults.node_loss import create_missing_nodes
 from topologies.drills.faults.process import ensure_all_running, ensure_running, restart_hung_server, resume_server
@@ -53,7 +54,7 @@ def _heal(access: Access, containers: StackContainers, observation: Observation)
         sentences = []
         if ensure_running(containers, node):
             sentences.append(f"{node.name} was down or frozen: started")
-        if replaced_by_hand(node, observation, inventory) and restart_hung_server(containers, node):
+        if node in inventory.nodes and replaced_by_hand(node, observation, inventory) and restart_hung_server(containers, node):
             sentences.append(f"{node.name} was stopped by a signal, and another node is primary: killed and started")
         elif resume_server(containers, node):
             sentences.append(f"{node.name} was stopped by a signal: resumed")
@@ -61,7 +62,7 @@ def _heal(access: Access, containers: StackContainers, observation: Observation)
             sentences.append(f"rules in the network of {node.name}: removed")
         return sentences
 
-    for sentences in containers.each(inventory.nodes, heal_node):
+    for sentences in containers.each([*inventory.nodes, *endpoints_as_nodes(containers)], heal_node):
         done += sentences
     return done
 

@@ -19,7 +19,7 @@ after another one must not measure that delay."""
 CONFLICT = 409
 FIND_SERVER = (
     "for p in /proc/[0-9]*; do read -r c < $p/comm 2>/dev/null || continue; "
-    'case "$c" in redis-server|valkey-server|redis-sentinel|valkey-sentinel) echo ${p#/proc/};; esac; done'
+    'case "$c" in redis-server|valkey-server|redis-sentinel|valkey-sentinel|haproxy) echo ${p#/proc/};; esac; done'
 )
 """Prints the process ids of the servers in a container. Official images have no procps."""
 

@@ -1,0 +1,6 @@
+title: Crash of the endpoint
+description: SIGKILL to HAProxy, with the restart policy in force. The nodes go on.
+kind: restart
+topologies: [replication, sentinel]
+fault: {do: kill-endpoint}
+objectives: {unavailable: {restart: 5}, lost: {restart: 0}}
