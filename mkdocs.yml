@@ -36,6 +36,7 @@ nav:
       - Your own Pulumi program: guide/integrate.md
   - Use it:
       - Connect an application: guide/connecting.md
+      - Test your application: guide/testing.md
       - Move in from a running Redis: guide/migrate.md
       - Caching: guide/caching.md
       - Recipes and workloads: guide/applications.md

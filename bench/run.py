@@ -18,7 +18,7 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from bench import backups, drill_overhead, encryption, migrating, provisioning, resharding, rolling_change, throughput
+from bench import backups, drill_overhead, encryption, migrating, provisioning, resharding, rolling_change, sandboxes, throughput
 from bench.comparison import Comparison
 from topologies.commands._command import make_console, run
 from topologies.errors import ExitCode, UsageError
@@ -33,6 +33,7 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "drill": drill_overhead.compare,
     "tls": encryption.compare,
     "migrate": migrating.compare,
+    "sandbox": sandboxes.compare,
     "throughput": throughput.compare,
     "fields": throughput.compare_fields,
 }
