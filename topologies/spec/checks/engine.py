@@ -7,7 +7,6 @@ from topologies.spec.engine_versions import OLDEST_VERSIONS, tested_versions, ve
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
-OWN_VERSIONS = {name: tested_versions(name)[::-1] for name in OLDEST_VERSIONS}
 MODULE = re.compile(r"(?:[A-Za-z][\w.-]*|/[\w./+-]+)(?: (?!--)[\w./:=+@%-]+)*", re.ASCII)
 """A name or an absolute path, and arguments. The start script splits them at spaces and commas."""
 IMAGE = re.compile(
