@@ -50,6 +50,7 @@ from topologies.migration.source_flows import Report, Say, Status, now_ms
 from topologies.migration.source_server import Login, LoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.servers.connect import ForeignTls, foreign_encryption
+from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
@@ -131,7 +132,7 @@ def plan(
     console.print(describe_source(found, facts))
     target = project_of(context, stack).stack(stack) if stack else None
     if target and (not isinstance(target, SpecStack) or target.is_declared):
-        spec = target.spec()
+        spec = with_present_version(target)
         notes = (*unfit(facts, spec), *stack_problems(found, target))
         console.print(f"stack {stack} has a spec already, which was compared with the source:")
     else:
@@ -151,6 +152,18 @@ def plan(
             f"next: `redis-topologies up --stack {stack}`, then "
             f"`redis-topologies migrate run --from {source} --to {stack}{files.options}`"
         )
+
+
+def with_present_version(stack: Stack) -> Spec:
+    """The spec of a stack. A version that it leaves open is the deployed one, else the newest."""
+    spec = stack.spec()
+    if not spec.engine.is_version_open:
+        return spec
+    try:
+        version = release(spec.engine.name, stack.access().inventory.engine.version).version
+    except ToolkitError:
+        version = spec.engine.versions[0]
+    return spec.model_copy(update={"engine": spec.engine.with_fields(version=version)})
 
 
 def stack_problems(source: Source, stack: Stack) -> list[str]:

@@ -177,7 +177,9 @@ def scratch_server(
             container = _create(engine, stack, purpose, image, _cut(content) + command, content)
     except ImageNotFound:
         engine.close()
-        raise Unreachable(f"there is no image {image} to load a snapshot with; run `make images`") from None
+        raise Unreachable(
+            f"there is no image {image} to load a snapshot with; run `redis-topologies up --stack {stack}`"
+        ) from None
     except DockerException as error:
         engine.close()
         raise Unreachable(f"no scratch server can be made: {error}") from None

@@ -33,6 +33,7 @@ from topologies.migration.target import stack_as_source, stack_as_target
 from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
+from topologies.spec.engine_versions import version_key
 from topologies.stack.inventory import Access
 from topologies.stack.lock import MIGRATION
 from topologies.stack.stack import locks_of
@@ -117,6 +118,8 @@ def _require_movable(source: Source, access: Access, say: Say) -> None:
     require_same_time(source, stack_as_source(access))
     engine = access.inventory.engine
     require_no_obstacle(source, engine.name, engine.version, stack_as_source(access))
+    if source.engine == engine.name and source.version_number > version_key(engine.version):
+        say(f"the stack has {engine.name} {engine.version}, and lacks the newer commands of the source's {source.version}")
 
 
 def _require_other_servers(source: Source, access: Access, shards: TargetShards) -> None:

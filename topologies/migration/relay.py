@@ -27,14 +27,12 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.node_images import engine_for
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_server import Login, SourceServer
-from topologies.plan.nodes import image_of
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.replies import info_fields
-from topologies.spec.engine_versions import release, tested_versions, version_key
-from topologies.spec.fields.stack import EngineSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Engine
 from topologies.waiting import Wait, wait_until
@@ -224,10 +222,7 @@ def relay_engine(source: Source, engine: Engine) -> Engine:
     """The engine of the target, or that of the source where the target's cannot read its data. Raises Unreachable."""
     if not reading_problem((source.engine, source.version), (engine.name, engine.version)):
         return engine
-    fitting = [version for version in tested_versions(source.engine) if version_key(version) >= source.version_number]
-    version = fitting[-1] if fitting else release(source.engine, source.version).version
-    image = image_of(Spec(topology="standalone", engine=EngineSpec(name=source.engine, version=version)))
-    return Engine(name=source.engine, version=version, image=image, image_id="")
+    return engine_for(docker_client(LOCAL_HOST), source.engine, source.version)
 
 
 def start_relays(stack: str, purpose: str, engine: Engine | str, source: Source) -> list[Relay]:
@@ -248,7 +243,9 @@ def start_relays(stack: str, purpose: str, engine: Engine | str, source: Source)
             )
             relays.append(_start_on_best_route(client, description, source.login, server))
     except ImageNotFound:
-        raise Unreachable(f"there is no image {image} for a replica of the source; run `make images`") from None
+        raise Unreachable(
+            f"there is no image {image} for a replica of the source; run `redis-topologies up --stack {stack}`"
+        ) from None
     except DockerException as error:
         raise Unreachable(f"no replica of the source can be made: {error}") from None
     return relays
