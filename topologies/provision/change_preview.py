@@ -20,6 +20,7 @@ from topologies.plan import outputs
 from topologies.plan.config_files import CA_FILE
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.provision.existing_nodes import ShapeChange, own_containers, present_endpoints
+from topologies.provision.search_indexes import index_problem
 from topologies.reshard.cost import Headroom
 from topologies.reshard.description import consequences, headline, move_lines
 from topologies.reshard.proposal import Unfinished, propose
@@ -52,6 +53,8 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
         return ChangePreview(tuple(_nodes_changed(change)), () if change.only_grows(plan) else (problem,))
     with Fleet(access) as fleet:
         observation = look(fleet, present)
+        if refusal := index_problem(fleet, plan, change):
+            return ChangePreview(problems=(refusal,))
     preview = preview_nodes(plan, change, observation)
     if not observation.answering or preview.problems or not moves_slots(plan, change, observation):
         return preview
