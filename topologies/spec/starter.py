@@ -15,6 +15,7 @@ replicas: 2
     "sentinel": """\
 topology: sentinel        # one primary with copies; three sentinels promote one when it fails
 replicas: 2
+endpoint: {}              # one URL that follows every failover, for any client
 
 replication:
   min_replicas_to_write: 1  # a primary that is cut off stops accepting writes
