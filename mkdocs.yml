@@ -29,6 +29,7 @@ nav:
   - Tutorial: tutorial.md
   - Design a stack:
       - Choose a topology: guide/choosing.md
+      - Engines and modules: guide/engines.md
       - Guarantees: guarantees.md
       - Limits: limits.md
       - TLS: guide/tls.md

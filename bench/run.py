@@ -37,6 +37,8 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "throughput": throughput.compare,
     "fields": throughput.compare_fields,
 }
+ENGINES = {"REDIS_TOPOLOGIES_DEFAULT_ENGINES": "redis-8.0,valkey-8.1", "REDIS_TOPOLOGIES_BUILD_IMAGES": "1"}
+"""Both sides run the same build of the engine, whatever the newest version is."""
 
 
 def main(
@@ -47,6 +49,8 @@ def main(
     """Measure, and compare with the targets."""
     if unknown := set(names or ()) - COMPARISONS.keys():
         raise UsageError(f"there is no comparison {', '.join(sorted(unknown))}; use {', '.join(COMPARISONS)}")
+    for variable, value in ENGINES.items():
+        os.environ.setdefault(variable, value)
     console = make_console()
     table = Table("measured", "ours: min / median / max", "peer", "ratio", "target")
     found: dict[str, list[Comparison]] = {}
