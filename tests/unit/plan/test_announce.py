@@ -60,10 +60,11 @@ def test_every_node_listens_on_its_published_ports_and_is_certified_for_the_name
         assert NAME in certified_names(plan)[node.name]
 
 
-def test_the_host_needs_no_address_map_and_containers_get_one():
-    plan = plan_of("cluster", **announcing(NAME))
+@pytest.mark.parametrize(("tls", "scheme"), [("off", "redis"), ("required", "rediss")])
+def test_the_host_needs_no_address_map_and_containers_get_one(tls, scheme):
+    plan = plan_of("cluster", tls=tls, **announcing(NAME))
     found, node = connection(plan, {"app": "secret"}), plan.nodes[0]
-    assert found["host"]["url"] == f"redis://app:secret@{NAME}:{node.port}/0"
+    assert found["host"]["url"] == f"{scheme}://app:secret@{NAME}:{node.port}/0"
     assert found["host"]["address_remap"] == {}
     assert found["inside"]["address_remap"][f"{NAME}:{node.port}"] == f"{node.announced_address}:{node.port}"
 
