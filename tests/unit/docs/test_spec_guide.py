@@ -55,5 +55,6 @@ def test_the_guide_says_the_default_of_the_models(path: str) -> None:
 
 
 def test_the_guide_names_the_engines_that_there_are() -> None:
-    versions = [version for _, version in recorded()]
-    assert all(f"{version}" in ROWS["engine.version"][1] for version in versions)
+    lines = (PROJECT_FOLDER / "docs" / "guide" / "engines.md").read_text().splitlines()
+    tested = {cells[1].strip().lower(): cells[2] for line in lines if len(cells := line.split("|")) > 2}
+    assert all(version in tested[engine] for engine, version in recorded())

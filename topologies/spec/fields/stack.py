@@ -9,10 +9,9 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
 
 from topologies.byte_sizes import MIB, Bytes
-from topologies.spec.engine_versions import UNRECORDED_VERSIONS
 from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLocation
 from topologies.spec.fields.endpoint import EndpointSettings
-from topologies.spec.fields.engine import EngineSpec as EngineSpec  # noqa: PLC0414
+from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.fields.tls import Tls, TlsSettings
@@ -26,7 +25,6 @@ Eviction = Literal[
 ]  # fmt: skip
 
 
-DEFAULT_VERSIONS = UNRECORDED_VERSIONS
 DEFAULT_REPLICAS = {"standalone": 0, "replication": 2, "sentinel": 2, "cluster": 1}
 DEFAULT_LAG_SECONDS = 5
 LOOPBACK = "127.0.0.1"
