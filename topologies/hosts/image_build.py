@@ -37,6 +37,8 @@ DPKG_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "SETGID", "SET
 MACHINES = {"amd64": ("x86_64", "linux-64"), "arm64": ("aarch64", "linux-aarch64")}
 """Docker's and Debian's name of an architecture -> pip's and conda's."""
 SUITE_GLIBC = "2.41"
+SERVER_UID = 999
+"""That of the official images, so that either kind of image reads the volumes of the other."""
 LAST_LINES = 4
 
 log = logging.getLogger(__name__)
@@ -142,7 +144,7 @@ def _install(client: Any, recipe: Recipe, base: str, folder: Path) -> str:
     server = (recipe.server.name, recipe.server.version) if recipe.server else ("", "")
     description = ContainerDescription(
         image=base,
-        command=["sh", f"/build/{SCRIPT.name}", *server, *recipe.packages],
+        command=["sh", f"/build/{SCRIPT.name}", *server, str(SERVER_UID), *recipe.packages],
         labels=owned_objects.labels(PURPOSE, NO_STACK),
         user=ROOT,
         capabilities=DPKG_CAPABILITIES,
@@ -157,7 +159,20 @@ def _install(client: Any, recipe: Recipe, base: str, folder: Path) -> str:
         code = container.wait()["StatusCode"]
         _require_success("installing Debian's packages", code, container.logs().decode(errors="replace"))
         file.writelines(client.api.export(container.id))
+        if recipe.server:
+            give_data_folder_to_server(file)
         return _import(client, file, _settings(recipe))
+
+
+def give_data_folder_to_server(file: IO[bytes]) -> None:
+    """Change the entry of /data in an archive: a new volume takes its owner. In the container, a tmpfs has covered the folder."""
+    file.seek(0)
+    with tarfile.open(fileobj=file) as archive:
+        found = next(entry for entry in archive if os.path.normpath(entry.name) == "data")
+    owned = tarfile.TarInfo(found.name)
+    owned.type, owned.mode, owned.uid, owned.gid = tarfile.DIRTYPE, 0o750, SERVER_UID, SERVER_UID
+    file.seek(found.offset_data - tarfile.BLOCKSIZE)
+    file.write(owned.tobuf(tarfile.USTAR_FORMAT))
 
 
 def _as_archive(folder: Path) -> bytes:

@@ -1,12 +1,10 @@
 #!/bin/sh
 # Runs as root in the container that becomes an image (image_build.py). /build has what the toolkit has prepared.
-# usage: image_build.sh ENGINE VERSION PACKAGE...     ENGINE and VERSION are empty for an image without a server
+# usage: image_build.sh ENGINE VERSION UID PACKAGE...     ENGINE and VERSION are empty for an image without a server
 set -eu
-engine=$1 version=$2
-shift 2
+engine=$1 version=$2 uid=$3
+shift 3
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C.UTF-8 PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin APT_CONFIG=/build/apt.conf
-# That of the official images, so that either kind of image reads the volumes of the other.
-SERVER_UID=999
 
 printf '#!/bin/sh\nexit 101\n' > /usr/sbin/policy-rc.d # no package starts its service
 chmod +x /usr/sbin/policy-rc.d
@@ -27,8 +25,8 @@ if [ $# -gt 0 ]; then
     apt-get -qy upgrade
     if [ -n "$engine" ]; then
         apt-get -qy install passwd
-        groupadd --system --gid "$SERVER_UID" "$engine"
-        useradd --system --uid "$SERVER_UID" --gid "$SERVER_UID" --home-dir /data --shell /usr/sbin/nologin "$engine"
+        groupadd --system --gid "$uid" "$engine"
+        useradd --system --uid "$uid" --gid "$uid" --home-dir /data --shell /usr/sbin/nologin "$engine"
     fi
     apt-get -qy install "$@"
     apt-get -q clean
@@ -52,7 +50,6 @@ fi
 if [ -n "$engine" ]; then
     found=$("$engine-server" --version)
     case $found in *" v=$version."*) ;; *) echo "the packages have another version than $version: $found" && exit 1 ;; esac
-    install -d -m 0750 -o "$SERVER_UID" -g "$SERVER_UID" /data # a new volume takes the owner of this folder
     install -d -m 0755 /config
     rm -rf "/etc/${engine:?}"
 fi

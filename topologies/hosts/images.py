@@ -47,8 +47,10 @@ def provide_image(client: Any, image: str, report: Report = to_stderr) -> None:
     with _one_build_at_a_time(image):
         if not inspect_image(client, image):
             built = _build(client, image, recipe, report)
-            # Another user of the engine may have been faster, and may run nodes of that image already.
-            client.api.remove_image(built) if inspect_image(client, image) else client.api.tag(built, *image.split(":"))
+            if inspect_image(client, image):  # another user of the engine was faster, and may run nodes of it already
+                client.api.remove_image(built)
+            else:
+                client.api.tag(built, *image.split(":"))
 
 
 def renew_image(client: Any, image: str, report: Report = to_stderr) -> None:

@@ -51,8 +51,8 @@ def obtain_first(
         if facts.release != server:
             reasons.setdefault(server, []).append(f"the image {image} contains {facts.release}")
             continue
-        if (best := candidates[0][0]) != server:
-            report(f"using {server}, because {best} cannot be had: {'; '.join(reasons[best])}")
+        if reasons:
+            report(f"using {image}, because {'; '.join(reasons[candidates[0][0]])}")
         return image, facts
     listed = "".join(f"\n  - {reason}" for failed in reasons.values() for reason in failed)
     raise Unreachable(

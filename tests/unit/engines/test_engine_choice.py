@@ -75,7 +75,7 @@ def test_a_new_stack_gets_the_newest_that_can_be_had_and_the_official_image_firs
 
 def test_an_older_version_than_the_newest_is_explained(settle):
     settle(DEBIAN)
-    assert settle.notes[0] == f"using redis 8.0, because redis 8.8 cannot be had: no redis:8.8; no {BUILT}redis-8.8"
+    assert settle.notes[0] == f"using {BUILT}redis-8.0, because no redis:8.8; no {BUILT}redis-8.8"
 
 
 def test_a_declared_version_is_never_exchanged_for_another(settle):

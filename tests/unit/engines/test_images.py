@@ -1,6 +1,8 @@
 """What images are built from, and when an image is pulled, built or left alone."""
 
+import io
 import re
+import tarfile
 from unittest.mock import MagicMock
 
 import pytest
@@ -90,3 +92,16 @@ def test_without_micromamba_nothing_is_downloaded_for_a_version_that_debian_lack
 
 def test_the_password_of_a_mirror_is_not_shown():
     assert without_logins("Err:1 https://me:se@cret@mirror.example/debian trixie") == "Err:1 https://mirror.example/debian trixie"
+
+
+def test_the_server_owns_the_data_folder_and_nothing_else_changes():
+    file = io.BytesIO()
+    with tarfile.open(fileobj=file, mode="w") as archive:
+        for name in ("config", "data", "usr/data"):
+            entry = tarfile.TarInfo(name)
+            entry.type, entry.mtime = tarfile.DIRTYPE, 1.5  # needs an extended header
+            archive.addfile(entry)
+    image_build.give_data_folder_to_server(file)
+    file.seek(0)
+    with tarfile.open(fileobj=file) as archive:
+        assert [(entry.name, entry.uid) for entry in archive] == [("config", 0), ("data", 999), ("usr/data", 0)]
