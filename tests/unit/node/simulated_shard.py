@@ -1,0 +1,162 @@
+"""A primary, its replicas and sentinels in memory, on which both handovers run: `node/handover.sh` and `switchover.py`."""
+
+import subprocess
+from contextlib import nullcontext, suppress
+from dataclasses import dataclass, field
+from types import SimpleNamespace
+
+from tests.unit.clock import FakeClock
+from tests.unit.observations import inventory_of, observed, server
+from topologies import switchover, waiting
+from topologies.errors import CheckFailed, Undetermined, Unreachable
+from topologies.health.observation import NodeState
+from topologies.paths import NODE_SCRIPTS
+from topologies.servers.node_connections import Refused
+from topologies.servers.replies import role
+from topologies.stack.inventory import Access, Credentials
+
+PRIMARY, OFFSET = "node-1", 100
+DOWN, NO_ANSWER = "down", "no answer"
+SHELL = r"""
+. "$0"
+call() { echo "$*" >&3; read -r reply <&4; [ -z "$reply" ] || printf '%b\n' "$reply"; }
+ask() { to=$2; shift 3; [ -z "$to" ] || call "$to" "$@"; }
+me() { call "$ADDRESS" "$@"; }
+sleep() { call clock "$1" >/dev/null; }
+seconds() { call clock 0; }
+say() { :; }
+identity() { :; }
+exec 3>&1 4<&0
+hand_over
+"""
+
+
+@dataclass
+class Replica:
+    """It is at `offset` until writes are paused. Then it catches up, unless it is stuck."""
+
+    offset: int = OFFSET - 1
+    is_stuck: bool = False
+    is_down: bool = False
+
+
+@dataclass
+class Shard:
+    """`sentinels` are their answers to SENTINEL FAILOVER, in the order in which they should be asked."""
+
+    topology: str
+    replicas: dict[str, Replica]
+    sentinels: tuple[str, ...] = ("OK", "OK", "OK")
+    is_paused: bool = False
+    promoted: list[str] = field(default_factory=list)
+    lost_writes: bool = False
+    clock: FakeClock = field(default_factory=FakeClock)
+
+    def __post_init__(self):
+        self.inventory = inventory_of(self.topology, replicas=2)
+        self.follows = dict.fromkeys(self.replicas, PRIMARY)
+        self.answers = dict(zip((node.name for node in reversed(self.inventory.sentinels)), self.sentinels, strict=False))
+
+    def ask(self, name, *command):
+        if self.answers.get(name) == DOWN or (name in self.replicas and self.replicas[name].is_down):
+            raise Unreachable(f"nothing listens for {name}")
+        match tuple(map(str, command)):
+            case ("ROLE",):
+                return self._role(name)
+            case ("INFO", "replication"):
+                lines = (
+                    f"slave0:ip={self._address(name)},port=6379,state=online,offset={self._offset(name)},lag=0"
+                    for name in self._up()
+                )
+                return "\n".join(lines)
+            case ("CONFIG", "GET", "proc-title-template"):
+                return ["proc-title-template", f"redis-topologies:shop/{name}"]
+            case ("CLIENT", "PAUSE" | "UNPAUSE" as verb, *_):
+                self.is_paused = verb == "PAUSE"
+            case ("REPLICAOF", "NO", "ONE"):
+                self._promote(name)
+            case ("REPLICAOF", address, _):
+                self.follows[name] = self.inventory.at(address).name
+            case ("SENTINEL", "REPLICAS", _):
+                return [["info-refresh", "580"]]
+            case ("SENTINEL", "FAILOVER", _):
+                return self._fail_over(name)
+        return "PONG" if command == ("PING",) else "OK"
+
+    def _fail_over(self, sentinel):
+        """A sentinel that does not answer, or is at work already, promotes a replica too. Each that is asked takes another."""
+        answer = self.answers[sentinel]
+        if answer != "NOGOODSLAVE":
+            self._promote(
+                max((name for name in self._up() if name not in self.promoted), key=lambda name: self.replicas[name].offset)
+            )
+        if answer == NO_ANSWER:
+            raise Unreachable(f"{sentinel} did not answer within 2 s")
+        if answer != "OK":
+            raise Refused(answer)
+        return answer
+
+    def _promote(self, name):
+        self.lost_writes |= self._offset(name) < OFFSET
+        self.promoted.append(name)
+        del self.follows[name]
+
+    def _role(self, name):
+        if name not in self.follows:
+            return ["master", OFFSET, []]
+        return ["slave", self._address(self.follows[name]), 6379, "connected", self._offset(name)]
+
+    def _offset(self, name):
+        replica = self.replicas.get(name)
+        return OFFSET if replica is None or (self.is_paused and not replica.is_stuck) else replica.offset
+
+    def _up(self):
+        return [name for name, replica in self.replicas.items() if not replica.is_down]
+
+    def _address(self, name):
+        return self.inventory.node(name).address
+
+
+def hand_over_in_shell(shard, _monkeypatch):
+    peers = " ".join(shard.inventory.node(name).address for name in shard.replicas)
+    variables = {
+        "PATH": "/usr/bin:/bin", "STACK": "shop", "NODE": PRIMARY, "TOPOLOGY": shard.topology, "SERVICE": "main", "PORT": "6379",
+        "LINK_PORT": "6379", "SENTINEL_PORT": "26379", "ADDRESS": shard.inventory.node(PRIMARY).address, "PEERS": peers,
+        "SHARD_PEERS": peers, "SENTINELS": " ".join(node.address for node in shard.inventory.sentinels),
+    }  # fmt: skip
+    command, pipe = ["sh", "-uc", SHELL, NODE_SCRIPTS / "handover.sh"], subprocess.PIPE
+    with subprocess.Popen(command, env=variables, stdin=pipe, stdout=pipe, text=True) as shell:
+        for line in shell.stdout:
+            print(_shell_reply(shard, *line.split()).replace("\n", r"\n"), file=shell.stdin, flush=True)
+    assert shell.returncode == 0
+
+
+def _shell_reply(shard, address, *command):
+    if address == "clock":
+        shard.clock.sleep(max(float(command[0]), 0.5) if command != ("0",) else 0)  # fewer polls, each of which starts processes
+        return str(int(shard.clock.monotonic()))
+    try:
+        return _as_lines(shard.ask(shard.inventory.at(address).name, *command))
+    except Refused as error:
+        return str(error)
+    except Unreachable:
+        return ""
+
+
+def _as_lines(reply):
+    return "\n".join(map(_as_lines, reply)) if isinstance(reply, list) else str(reply)
+
+
+def hand_over_in_python(shard, monkeypatch):
+    inventory = shard.inventory
+    links = {
+        node.name: SimpleNamespace(ask=lambda *command, name=node.name: shard.ask(name, *command), ensure_ours=lambda: None)
+        for node in inventory.nodes
+    }
+    states = {name: NodeState(name, info=server(role(shard.ask(name, "ROLE")))) for name in (PRIMARY, *shard._up())}
+    monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links)))
+    monkeypatch.setattr(switchover, "look", lambda *_: observed(inventory, states))
+    monkeypatch.setattr(waiting, "time", shard.clock)
+    monkeypatch.setattr(switchover, "time", shard.clock, raising=False)
+    with suppress(CheckFailed, Undetermined):
+        switchover.switchover(Access(inventory=inventory, credentials=Credentials.of({})))
