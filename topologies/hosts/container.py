@@ -8,13 +8,15 @@ import contextlib
 import logging
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
-from docker.errors import APIError
+from docker.errors import APIError, NotFound
 from docker.models.containers import Container
 
 from topologies.errors import CheckFailed
 from topologies.hosts.docker_cli import docker_command
+from topologies.hosts.images import provide_image
 from topologies.spec.host_names import LOCAL_HOST
 
 NOBODY, ROOT = "65534:65534", "0:0"
@@ -112,8 +114,16 @@ class ContainerFailed(CheckFailed):
 
 
 def create_container(client: Any, description: ContainerDescription) -> Container:
-    """Create a container without starting it. The image is never pulled. Raises docker's APIError, as all functions here do."""
-    created = client.api.create_container_from_config(api_config(description), description.name)
+    """Create a container without starting it. A missing image is built or pulled.
+
+    Raises docker's APIError, or Unreachable for the image, as all functions here do.
+    """
+    create = partial(client.api.create_container_from_config, api_config(description), description.name)
+    try:
+        created = create()
+    except NotFound:
+        provide_image(client, description.image)
+        created = create()
     log.debug("created container %.12s of %s with labels %s", created["Id"], description.image, description.labels)
     container: Container = client.containers.get(created["Id"])
     return container
@@ -221,7 +231,7 @@ def _host_config(description: ContainerDescription) -> dict[str, Any]:
 def run_command(description: ContainerDescription, host: str = LOCAL_HOST) -> list[str]:
     """The `docker run` command for a container that talks through stdin and stdout, keeps no log and is removed when it ends.
 
-    Further arguments of the program may be appended. Raises ValueError for what only a container that stays can have.
+    The image must be there (`provide_image`). Arguments may be appended.
     """
     if description.health or description.restart != "no":
         raise ValueError("a container that ends with its caller has no health check and is not restarted")

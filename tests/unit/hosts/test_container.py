@@ -4,7 +4,7 @@ from dataclasses import fields, replace
 from unittest.mock import MagicMock
 
 import pytest
-from docker.errors import APIError
+from docker.errors import APIError, NotFound
 
 from topologies.hosts.container import (
     ContainerDescription,
@@ -85,3 +85,12 @@ def test_a_container_that_cannot_start_is_removed():
     with pytest.raises(APIError):
         start_container(client, PLAIN)
     container.remove.assert_called_once_with(force=True, v=True)
+
+
+def test_a_missing_image_is_provided(monkeypatch):
+    client, provided = MagicMock(), []
+    client.api.create_container_from_config.side_effect = [NotFound("no such image"), {"Id": "new"}]
+    monkeypatch.setattr("topologies.hosts.container.provide_image", lambda _client, image: provided.append(image))
+    start_container(client, PLAIN)
+    assert provided == ["image"]
+    client.containers.get.assert_called_once_with("new")
