@@ -4,6 +4,7 @@ import json
 import subprocess
 import sys
 from typing import get_type_hints
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -30,6 +31,7 @@ def job(monkeypatch):
         monkeypatch.setattr(run_job, "run_command", lambda _: [sys.executable, "-c", "\n".join(steps)])
 
     monkeypatch.setattr(run_job, "pack", lambda _: b"code")
+    monkeypatch.setattr(run_job, "docker_client", lambda _: MagicMock())
     return answering
 
 
@@ -48,7 +50,7 @@ def test_the_result_has_its_type_and_progress_becomes_lines(job):
     job(protocol.Heartbeat(), protocol.Line("reading"), protocol.Transfer("shard 1", 1024, 2048), protocol.Done(done))
     lines = []
     assert run_job.run_job(BACKUPS, protocol.Verify("latest"), lines.append) == done
-    assert lines == ["reading", "shard 1: 1.0 KiB of 2.0 KiB"]
+    assert lines == ["reading", "shard 1: 1.0 KiB of about 2.0 KiB"]
 
 
 def test_a_prepared_job_continues_after_the_caller_has_acted(job):

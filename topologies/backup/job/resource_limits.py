@@ -19,8 +19,8 @@ MEMORY_MIB = 1024
 """For the container of the agent, and of every job."""
 SERVERS_PART, SERVERS_BYTES = 0.05, 10 << 30
 """What is left of a disk to the servers, which refuse all writes when it is full: this part, at most so many bytes."""
-CPU_SHARES = 128
-"""An eighth of a node's, so that servers come first."""
+NICE = 9
+"""An eighth of the usual weight. It counts within the agent's container, and on engines that cannot limit CPU shares."""
 SLICE_NANOSECONDS = 100_000_000
 SCHED_SETATTR = {"x86_64": 314, "aarch64": 274}
 """The number of this system call, for which Python has no function."""
@@ -49,7 +49,7 @@ def leave_processors_to_servers() -> None:
         os.sched_setaffinity(0, processors[-max(1, len(processors) // 2) :])
     if call := SCHED_SETATTR.get(os.uname().machine):
         # struct sched_attr: size, policy, flags, nice, priority, runtime (the slice), deadline, period, two limits
-        request = struct.pack("IIQiIQQQII", 56, os.SCHED_BATCH, 0, 19, 0, SLICE_NANOSECONDS, 0, 0, 0, 0)
+        request = struct.pack("IIQiIQQQII", 56, os.SCHED_BATCH, 0, NICE, 0, SLICE_NANOSECONDS, 0, 0, 0, 0)
         ctypes.CDLL(None).syscall(call, 0, request, 0)  # a refusal changes nothing
 
 

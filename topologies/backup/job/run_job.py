@@ -20,24 +20,24 @@ from topologies.backup.docker_objects import (
     HOME,
     LABEL,
     LOCAL,
-    archive_volume,
     home_volume,
     repository_mount,
-    repository_volume,
 )
+from topologies.backup.job.priority import LOW_SHARES, raised_when_starving
 from topologies.backup.job.protocol import Done, Failed, Line, Message, Prepared, Request, Transfer, Watch, decode, encode
-from topologies.backup.job.resource_limits import CPU_SHARES, MEMORY_MIB
+from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.stack_backups import StackBackups
 from topologies.byte_sizes import format_bytes
 from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, NO_NETWORK, ROOT, TEMPORARY, ContainerDescription, Mount, run_command
 from topologies.hosts.container_code import bootstrap, pack
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.images import provide_image
 from topologies.monitoring.operations import noted
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.progress import Report
-
-__all__ = ["LABEL", "archive_volume", "home_volume", "repository_volume"]  # TRANSITION
+from topologies.spec.host_names import LOCAL_HOST
 
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -84,12 +84,14 @@ def run_job(
             case Transfer() if watch:
                 watch(message)
             case Transfer(name, done, total):
-                report(f"{name}: {format_bytes(done)} of {format_bytes(total)}")
+                report(f"{name}: {format_bytes(done)} of about {format_bytes(total)}")
             case Prepared():
                 on_prepared()
             case Done():
                 on_done()
 
+    with contextlib.closing(docker_client(LOCAL_HOST)) as client:
+        provide_image(client, CLIENT_IMAGE)
     lines = b"\n".join((base64.b64encode(pack(JOB)), backups.setup().model_dump_json().encode(), encode(request)))
     access = backups.access
     with noted(access.inventory, request.operation) if access and request.operation else contextlib.nullcontext():
@@ -120,7 +122,7 @@ def job_description(backups: StackBackups, request: Request[Any], number: int) -
         address=address,
         memory_mib=MEMORY_MIB,
         tmp_mib=MEMORY_MIB,  # restic assembles its packs there
-        cpu_shares=CPU_SHARES if request.is_background else None,
+        cpu_shares=LOW_SHARES if request.is_background else None,
         stop_seconds=10,
     )
 
@@ -128,9 +130,11 @@ def job_description(backups: StackBackups, request: Request[Any], number: int) -
 def _run(describe: Callable[[int], ContainerDescription], lines: bytes, handle: Callable[[Message], None]) -> Done:
     refusal = ""
     for number in range(len(JOB_OCTETS)):
-        process = _start(run_command(describe(number)))
+        container = describe(number)
+        process = _start(run_command(container))
         try:
-            return _converse(process, lines, handle)
+            with raised_when_starving(str(container.name)) if container.cpu_shares else contextlib.nullcontext():
+                return _converse(process, lines, handle)
         except _NotStarted as error:
             refusal = str(error)
             if not any(word in refusal.lower() for word in TAKEN):
@@ -218,8 +222,6 @@ def _end(process: "subprocess.Popen[bytes]") -> None:
 
 def _explain(refusal: str) -> str:
     text = " ".join(refusal.split())
-    if "no such image" in text.lower() or "unable to find image" in text.lower():
-        return f"the image {CLIENT_IMAGE} is not on the Docker engine; build it: make images ENGINE=client"
     if any(word in text.lower() for word in TAKEN):
         return "two backup jobs of this stack are running already; try again when one has ended"
     return f"Docker could not start the job: {text[-1000:]}"

@@ -1,0 +1,44 @@
+"""Keeps a background job from starving: with its few CPU shares, it gets next to nothing of an overloaded machine."""
+
+import logging
+import threading
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from docker.errors import DockerException
+
+from topologies.errors import Unreachable
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.node_containers import share_of
+from topologies.spec.host_names import LOCAL_HOST
+
+LOW_SHARES, NODE_SHARES = 128, 1024
+CHECK_SECONDS = 3.0
+LEAST_CPU = 0.15
+"""Of one CPU. A job that uses less is starving, or waits for something else; then a higher priority costs the nodes little."""
+
+log = logging.getLogger(__name__)
+
+
+@contextmanager
+def raised_when_starving(container: str) -> Iterator[None]:
+    """Watch a container, and give it the CPU shares of a node once it gets too little."""
+    ended = threading.Event()
+    threading.Thread(target=_watch, args=(container, ended), daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
+
+
+def _watch(container: str, ended: threading.Event) -> None:
+    while not ended.wait(CHECK_SECONDS):
+        try:
+            with closing(docker_client(LOCAL_HOST)) as client:
+                used = share_of(client.api.stats(container, stream=False))
+                if used is not None and used < LEAST_CPU and not ended.is_set():
+                    client.api.update_container(container, cpu_shares=NODE_SHARES)
+                    log.info("%s used %.0f %% of a CPU and gets the priority of a node", container, 100 * used)
+                    return
+        except (DockerException, Unreachable) as error:  # it has not started yet, or has ended
+            log.debug("the CPU use of %s is unknown: %s", container, error)
