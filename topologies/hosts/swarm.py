@@ -1,6 +1,6 @@
 """Joins the Docker hosts of a stack to one swarm, whose overlay network connects their containers. No Swarm service is used."""
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from docker.errors import APIError
@@ -8,6 +8,7 @@ from docker.errors import APIError
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
+from topologies.progress import Report
 from topologies.spec.fields.stack import HostSpec
 from topologies.waiting import Wait, wait_until
 
@@ -23,7 +24,7 @@ READY_SECONDS = 60.0
 POLL_SECONDS = 0.5
 
 
-def join_hosts(hosts: Mapping[str, HostSpec], report: Callable[[str], None]) -> None:
+def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
     """Make every host a manager of one swarm: of the one that some of them have, or of a new one.
 
     Hosts that do not answer are left out when there is a swarm already: a machine may be lost. Else raises Unreachable. Raises

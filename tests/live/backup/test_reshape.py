@@ -5,8 +5,9 @@ from typing import Any
 import pytest
 import redis
 
-from tests.live.harness import engine, throw_away_stack
+from tests.live.harness import engine
 from tests.live.ledger import fill, lost
+from tests.live.sandboxes import running_stack
 from topologies.backup.docker_objects import home_volume, repository_volume
 from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
@@ -28,12 +29,10 @@ SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backl
 def test_a_cluster_becomes_a_standalone_server(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> None:
     folder = tmp_path_factory.mktemp("reshape")
     with (
-        throw_away_stack("shape", {"topology": "cluster", "shards": 3, "replicas": 0, **SMALL}, folder, pytestconfig) as source,
-        throw_away_stack("shape", {"topology": "standalone", **SMALL}, folder, pytestconfig) as target,
+        running_stack("shape", {"topology": "cluster", "shards": 3, "replicas": 0, **SMALL}, folder, pytestconfig) as source,
+        running_stack("shape", {"topology": "standalone", **SMALL}, folder, pytestconfig) as target,
     ):
         try:
-            source.up().ok()
-            target.up().ok()
             ledger = fill(source.access(), "shape", 3000)
             expected = digest_stack(source.access())
             source.script("backup", "create").ok()

@@ -11,7 +11,7 @@ from tests.live.sweep import forsaken
 from tests.waiting import wait_until
 from topologies.commands.verify import exit_code
 from topologies.errors import ExitCode
-from topologies.verify.run_checks import Check
+from topologies.verify.run_checks import CheckResult
 from topologies.verify.subject import read_processes
 
 RECORD = (
@@ -35,8 +35,8 @@ def test_a_process_that_ended_while_it_was_read_is_left_out() -> None:
     assert read_processes(RECORD + "\x1e8\x1f\x1f\x1f\x1f\x1f\x1f") == read_processes(RECORD)
 
 
-def check(passed: bool) -> Check:
-    return Check("group", "a sentence", "node-1", passed, 0.1)
+def check(passed: bool) -> CheckResult:
+    return CheckResult("group", "a sentence", "node-1", passed, 0.1)
 
 
 def test_one_failed_check_decides_the_exit_code() -> None:
