@@ -1,6 +1,6 @@
 """All that a stack holds, by key: type, value in an order of its own, and expiry; for comparing before and after."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from topologies.health.observation import observe
@@ -26,8 +26,8 @@ def fill_all_types(client: Any, prefix: str, count: int = KEYS_PER_TYPE) -> None
             client.expire(f"hash:{name}", FAR_AWAY_SECONDS)
 
 
-def value_of(client: Any, key: bytes) -> Any:
-    """The value of a key, comparable whatever its encoding."""
+def value_of(client: Any, key: bytes, module_reads: Mapping[bytes, str] | None = None) -> Any:
+    """The value of a key, comparable whatever its encoding. `module_reads` has the command that reads each type of a module."""
     kind = client.type(key)
     read: dict[bytes, Callable[[], Any]] = {
         b"string": lambda: client.get(key),
@@ -37,10 +37,11 @@ def value_of(client: Any, key: bytes) -> Any:
         b"zset": lambda: client.zrange(key, 0, -1, withscores=True),
         b"stream": lambda: (client.xrange(key), [(g["name"], g["last-delivered-id"]) for g in client.xinfo_groups(key)]),
     }
-    return kind, read[kind](), client.pexpiretime(key)
+    value = read[kind]() if kind in read else client.execute_command((module_reads or {})[kind], key)
+    return kind, value, client.pexpiretime(key)
 
 
-def contents(access: Access) -> dict[bytes, Any]:
+def contents(access: Access, module_reads: Mapping[bytes, str] | None = None) -> dict[bytes, Any]:
     """Everything on the primaries; a key that two of them hold is an error."""
     seen, found = observe(access), {}
     for node in access.inventory.data_nodes:
@@ -49,6 +50,6 @@ def contents(access: Access) -> dict[bytes, Any]:
         client: Any = node_client(access, node)
         for key in client.scan_iter(count=1000):
             assert key not in found, f"{key!r} stands twice"
-            found[key] = value_of(client, key)
+            found[key] = value_of(client, key, module_reads)
         client.close()
     return found

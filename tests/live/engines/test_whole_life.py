@@ -1,0 +1,140 @@
+"""The whole life of a cluster on each tested engine: it begins on the version before, and ends as the target of a migration."""
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.drills.drilling import journal_of, run_drill
+from tests.live.contents import contents, fill_all_types
+from tests.live.harness import Stack, throw_away_stack
+from tests.live.ledger import wait_until_durable
+from tests.live.migrating import migrate
+from tests.live.official_layout import MODULE, official_image
+from tests.live.plain_source import plain_source
+from tests.smoke.checks import HANG_SECONDS, assert_verified
+from tests.waiting import wait_until
+from topologies.servers.application_client import application_client
+from topologies.servers.node_connections import node_client
+from topologies.spec.engine_versions import TESTED, reads_data_of, release
+
+pytestmark = pytest.mark.full
+
+SPEC = {
+    "topology": "cluster",
+    "memory": {"maxmemory": "64mb"},
+    "cluster": {"node_timeout_seconds": 2},
+    "backup": {"point_in_time": True},
+    "objectives": {"unavailable": {"crash": "any"}},
+}
+KEYS_PER_TYPE = 20
+
+
+def version_before(server):
+    """The newest tested engine whose data it reads; for the oldest, itself."""
+    older = [other for other in TESTED if other != server and reads_data_of(server, other)]
+    return older[-1] if older else server
+
+
+def declared(server):
+    return {"name": server.name, "version": server.version}
+
+
+def write(stack: Stack, prefix: str) -> None:
+    access = stack.access()
+    with application_client(access) as client:
+        fill_all_types(client, prefix, KEYS_PER_TYPE)
+        for number in range(KEYS_PER_TYPE if access.inventory.engine.modules else 0):
+            client.execute_command("TALLY.ADD", f"tally:{number}", 100 + number)
+    wait_until_durable(access)
+
+
+def data(stack: Stack) -> dict[bytes, Any]:
+    """Types and values. Moving a key shifts its expiry a little, so only whether it has one."""
+    found = contents(stack.access(), {b"tally-sum": "TALLY.GET"})
+    return {key: (kind, value, expiry > 0) for key, (kind, value, expiry) in found.items()}
+
+
+def change(stack: Stack, **settings: str) -> None:
+    before = data(stack)
+    stack.configure(**settings)
+    stack.up().ok()
+    stack.wait_healthy(stack.access(), HANG_SECONDS)
+    assert data(stack) == before
+
+
+def servers_second(stack: Stack) -> int:
+    access = stack.access()
+    with node_client(access, access.inventory.data_nodes[0]) as client:
+        return int(client.time()[0])
+
+
+def archived_until(stack: Stack) -> int:
+    code, noted = stack.container("backup-agent").exec_run(["cat", "/backup/archive.json"])
+    return int((json.loads(noted).get("restorable") or (0, 0))[1]) if code == 0 else 0
+
+
+def scale_and_recover(stack: Stack) -> None:
+    """The backup is of another shape than the one it goes into, and the point in time lies after both reshards."""
+    change(stack, shards="4")
+    backup, backed_up = json.loads(stack.script("backup", "create", "--json").ok().output), data(stack)
+    change(stack, shards="3")
+    write(stack, "before-the-moment")
+    at_moment, moment = data(stack), servers_second(stack) + 1
+    wait_until("the next second", lambda: "" if servers_second(stack) > moment else "not over", HANG_SECONDS)
+    write(stack, "after-the-moment")
+    wait_until("the archive", lambda: "" if archived_until(stack) >= moment else "behind", HANG_SECONDS)
+    stack.script("restore", "--at", str(moment), "--replace").ok()
+    assert data(stack) == at_moment
+    stack.script("restore", "--from", backup["id"], "--replace").ok()
+    assert data(stack) == backed_up
+
+
+def move_in(stack: Stack, server) -> None:
+    with plain_source(image=f"{server.name}-{server.version}") as source:
+        source.fill(100)
+        migrate(stack, "run", "--from", source.url, "--replace", password="").ok()
+        source.client().set("meanwhile", 1)
+        migrate(stack, "cut-over", password="").ok()
+        migrate(stack, "confirm", password="").ok()
+    assert data(stack).keys() == {b"meanwhile", *(f"key:{number}".encode() for number in range(100))}
+
+
+def live_on(stack: Stack, server, folder: Path) -> None:
+    engine = stack.access().inventory.engine
+    assert release(engine.name, engine.version) == server
+    assert_verified(stack)
+    scale_and_recover(stack)
+    move_in(stack, server)
+    drill = run_drill(stack, "crash-primary", folder / "drill", "--no-up", "--rate", "50", "--clients", "2")
+    assert journal_of(drill.ok(), folder / "drill").result == "met"
+
+
+@pytest.mark.parametrize("server", TESTED, ids=lambda server: f"{server.name}-{server.version}")
+def test_the_whole_life(server, tmp_path, pytestconfig):
+    with throw_away_stack("life", {**SPEC, "engine": declared(version_before(server))}, tmp_path, pytestconfig) as stack:
+        stack.up().ok()
+        write(stack, "first")
+        change(stack, engine=json.dumps(declared(server)))
+        live_on(stack, server, tmp_path)
+
+
+def test_the_whole_life_in_the_official_layout_with_a_module(tmp_path, pytestconfig):
+    """It runs on the engine that DOCKER_HOST names."""
+    with (
+        official_image(tmp_path / "old", "8.0", has_module=True) as old,
+        official_image(tmp_path / "new", "8.8", has_module=True) as new,
+        throw_away_stack("official", {**SPEC, "engine": {"image": old}}, tmp_path, pytestconfig) as stack,
+    ):
+        stack.up().ok()
+        assert stack.access().inventory.engine.modules == (MODULE,)
+        write(stack, "first")
+        change(stack, **{"engine.image": new})
+        live_on(stack, release("redis", "8.8"), tmp_path)
+
+        access = stack.access()
+        with application_client(access, user="admin") as client:
+            client.execute_command("FT.CREATE", "products", target_nodes="primaries")
+        stack.configure(shards="4")
+        stack.preview().failed().says("Search indexes", "products", "was not changed")
