@@ -8,7 +8,7 @@ from topologies.provision.existing_nodes import ShapeChange
 
 
 def replaced_containers(plan: Plan, state: EngineState) -> frozenset[str]:
-    """Existing containers with another image or other modules than the planned ones."""
+    """Existing containers with another image or other modules than the planned ones. `state` is that of one engine."""
     wanted = {node.container: (state.images.get(plan.image), node.labels.get(MODULES_LABEL)) for node in plan.nodes}
     found = {container.name: (container.image_id, container.labels.get(MODULES_LABEL)) for container in state.containers}
     return frozenset(name for name in found.keys() & wanted.keys() if found[name] != wanted[name])
@@ -24,7 +24,8 @@ def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
     """
     found = {container.name: container for container in state.containers}
     nodes = [node for node in plan.replacement_order if node.container in found]
-    images = Counter(found[node.container].image_id for node in nodes)
+    image_of = {name: state.same_image.get(container.image_id, container.image_id) for name, container in found.items()}
+    images = Counter(image_of[node.container] for node in nodes)
     common = images.most_common(1)[0][0] if images else ""
 
     def is_primary(node: PlannedNode) -> bool:
@@ -38,7 +39,7 @@ def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
 
     def key(node: PlannedNode) -> tuple[bool, bool, bool, int, int]:
         container = found[node.container]
-        has_failed = not container.running or container.image_id != common
+        has_failed = not container.running or image_of[node.container] != common
         return not has_failed, node.is_sentinel, is_primary(node), rounds[node.name], node.shard
 
     return tuple(node.container for node in sorted(nodes, key=key))

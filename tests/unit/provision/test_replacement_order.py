@@ -128,3 +128,9 @@ def test_the_revision_changes_with_the_image_and_not_with_what_is_changed_in_pla
     assert container_revision(plan, plan.nodes[0], OLD) != container_revision(plan, plan.nodes[0], NEW)
     patient = plan_of("cluster", limits={"stop_timeout_seconds": 90})
     assert container_revision(plan, plan.nodes[0], OLD) != container_revision(patient, patient.nodes[0], OLD)
+
+
+def test_a_node_on_a_host_with_another_image_store_has_not_failed() -> None:
+    plan = plan_of("replication")
+    state = engine_with(plan, ("node-1",), images={"node-1": "sha256:there", "node-2": NEW, "node-3": NEW})
+    assert order_of(plan, dataclasses.replace(state, same_image={"sha256:there": NEW}))[-1] == "node-1"
