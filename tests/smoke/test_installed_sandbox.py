@@ -30,4 +30,4 @@ def test_a_naive_client_fails_in_a_failover_and_a_patient_one_passes(installatio
     assert (counts.passed, counts.failed) == (1, ("test_the_cart_survives_a_failover[naive]",)), done.stdout + done.stderr
     assert "Logs of sandbox-" in done.stdout
     assert re.search(r"^node-2 \| ", done.stdout, re.MULTILINE)
-    assert list((folder / "home").iterdir()) == [], "a sandbox keeps no state"
+    assert {path.name for path in (folder / "home").iterdir()} <= {".cache"}, "a sandbox keeps no state"

@@ -5,6 +5,7 @@ import shutil
 import subprocess
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -14,6 +15,7 @@ from topologies.commands._spec_file import overrides_of
 from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.yaml_reader import YamlDocument
+from topologies.testing.specs import TOPOLOGIES
 from topologies.testing.start import sandbox
 from topologies.waiting import Wait
 
@@ -58,6 +60,8 @@ def main(
         raise UsageError(f"there is no fault {fault!r}; use {', '.join(FAULTS)}")
     if after is not None and fault is None:
         raise UsageError("--after says when the fault comes; add for example --fault crash-primary")
+    if spec not in TOPOLOGIES and not Path(spec).suffix and not Path(spec).exists():
+        raise UsageError(f"{spec!r} is no spec; begin with a spec file or a topology: redis-topologies run cluster -- npm test")
     if shutil.which(command[0]) is None:
         _say(f"there is no program {command[0]!r}; for a shell line, write -- sh -c '…'")
         return NOT_FOUND

@@ -22,7 +22,7 @@ from topologies.plan.nodes import Plan
 from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
-from topologies.throwaway.isolation import without_other_topologies
+from topologies.throwaway.isolation import copied_spec
 from topologies.throwaway.removal import remove_abandoned
 from topologies.throwaway.stack import ThrowawayStack, throwaway_stack
 from topologies.waiting import Wait
@@ -55,7 +55,8 @@ def twin_of(inventory: Inventory, megabytes: int, report_progress: Report) -> It
         remove_abandoned_twins(stack)
     except CheckFailed as error:
         raise Undetermined(f"not run: {error}") from None
-    with throwaway_stack(without_other_topologies(inventory.spec), PURPOSE, stack, report_progress, create_volumes) as twin:
+    spec = copied_spec(inventory.spec, inventory.engine)
+    with throwaway_stack(spec, PURPOSE, stack, report_progress, create_volumes) as twin:
         yield twin
 
 

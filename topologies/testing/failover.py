@@ -9,21 +9,20 @@ from topologies.health.observation import observe
 from topologies.stack.inventory import Access
 
 
-def why_no_failover(roles: Roles, away: Collection[str]) -> str | None:
+def why_no_failover(roles: Roles, away: Collection[str], has_lost_primary: bool) -> str | None:
     """None if the remaining nodes will replace every primary that is away, or have done so. Pure."""
     inventory = roles.inventory
     if inventory.topology not in ("sentinel", "cluster"):
         remedy = "; switchover() promotes a replica" if inventory.topology == "replication" else ""
         return f"a {inventory.topology} topology has no automatic failover{remedy}"
-    lost = [shard for shard, name in roles.primaries.items() if name in away]
-    if not lost:
+    if not has_lost_primary:
         return "no fault has taken a primary away"
     voters = roles.group("voters")
     needed = max(len(voters) // 2 + 1, inventory.sentinel.quorum if inventory.sentinel else 0)
     if (left := sum(voter.name not in away for voter in voters)) < needed:
         return f"it needs {needed} of {len(voters)} votes, and {left} are left"
     followers = inventory.declared.replication.min_replicas_to_write
-    for shard in lost:
+    for shard in (shard for shard, name in roles.primaries.items() if name in away):
         if sum(node.name not in away for node in roles.in_shard("replica", shard)) <= followers:
             return f"shard {shard} has too few replicas left"
     return None

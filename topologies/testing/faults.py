@@ -49,6 +49,7 @@ class ActiveFaults:
         self._faults: list[Fault] = []
         self._away: set[str] = set()
         """Nodes that are crashed, hung or isolated."""
+        self._has_lost_primary = False
         self._roles = Roles(access.inventory, {})
         """As they were last seen. A shard without a primary that answers keeps the one that it had."""
         self._slots: dict[int, Sequence[tuple[int, int]]] = {}
@@ -103,7 +104,7 @@ class ActiveFaults:
         return self._inject(Reshard(self._containers, targets, self._access, log.info))
 
     def why_no_failover(self) -> str | None:
-        return why_no_failover(self._roles, self._away)
+        return why_no_failover(self._roles, self._away, self._has_lost_primary)
 
     def wait_for_failover(self, seconds: float) -> None:
         if reason := self.why_no_failover():
@@ -121,6 +122,7 @@ class ActiveFaults:
             log.info("%s", self._faults[-1].heal())
             self._faults.pop()
         self._away.clear()
+        self._has_lost_primary = False
         if returning and (is_manual or (hurry and inventory.sentinels)):
             self._demote(returning, observe(self._access))
 
@@ -137,6 +139,7 @@ class ActiveFaults:
 
     def _take_away(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
         self._away.update(fault.names)
+        self._has_lost_primary |= not self._away.isdisjoint(self._roles.primaries.values())
         return self._inject(fault, provoke)
 
     def _inject(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from topologies.spec.spellings import standard_spelling
+from topologies.spec.stored import stored_spec
+from topologies.stack.inventory import Engine
 
 LEFT_OUT = ("backup", "restore_from", "network", "data", "change", "monitoring", "hosts")
 """Sections that name something outside the stack, or outlive it."""
@@ -21,7 +23,10 @@ def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
     return {**kept, "data": {"on_destroy": "delete"}}
 
 
-def without_other_topologies(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """An inventory has the sections of all topologies, but a spec may only have its own."""
-    others = {"sentinel", "cluster"} - {spec["topology"]}
-    return {name: value for name, value in spec.items() if name not in others}
+def copied_spec(stored: Mapping[str, Any], engine: Engine | None = None) -> dict[str, Any]:
+    """The spec that any release has stored in an inventory or a backup, for a copy. `engine` is what the stack really runs."""
+    data = stored_spec(stored).as_data()
+    if engine:
+        data["engine"] |= {"image": engine.image, "modules": list(engine.modules)}
+    others = {"sentinel", "cluster"} - {data["topology"]}  # stored specs have the sections of all topologies
+    return {name: value for name, value in data.items() if name not in others}

@@ -5,7 +5,7 @@
 set -u
 lease=${0%/*}/lease
 POLL_SECONDS=2
-UNCLAIMED_POLLS=20 # the carrier starts after the nodes, and its owner may be killed in between
+UNCLAIMED_POLLS=20 # the carrier starts after the first nodes, and its owner may be killed in between
 
 if [ "$1" = hold ]; then
     echo held > "$lease"

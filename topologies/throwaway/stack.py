@@ -10,6 +10,7 @@ from typing import Any
 
 from docker.errors import APIError
 
+from topologies.endpoint.container import IMAGE as ENDPOINT_IMAGE
 from topologies.endpoint.container import endpoint_description
 from topologies.endpoint.layout import planned_endpoints
 from topologies.errors import CheckFailed, Unreachable
@@ -17,6 +18,8 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, create_container
 from topologies.hosts.copy_to_volume import archive
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.engine_choice import with_engine
+from topologies.hosts.images import provide_image
 from topologies.hosts.node_description import node_description
 from topologies.plan import outputs
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
@@ -80,6 +83,9 @@ def throwaway_stack(
     with ExitStack() as held:
         client = docker_client(LOCAL_HOST)
         held.callback(client.close)
+        checked = with_engine(checked, name, {LOCAL_HOST: client})
+        if checked.endpoint:
+            provide_image(client, ENDPOINT_IMAGE)  # a build must not begin while nodes wait for their lease
         if for_stack:
             remove_abandoned(client, purpose, for_stack)
         held.callback(_remove, client, name, purpose, for_stack or name, progress)
@@ -99,7 +105,7 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
     endpoints = [endpoint_description(plan, entry) for entry in planned_endpoints(plan)]
     containers = [leased(found) for found in (*(node_description(plan, node) for node in plan.nodes), *endpoints)]
     volumes = {plan.config_volume: plan.labels} | {node.volume: node.labels for node in plan.nodes}
-    first = [container for container in containers if container.name in {node.container for node in plan.primaries}]
+    first = [container for container in containers if container.name in {node.container for node in plan.primaries[:AT_ONCE]}]
 
     _finish(pool.submit(client.api.create_volume, name, labels=dict(labels)) for name, labels in volumes.items())
     files = pool.submit(_write_files, client, plan, secrets)
@@ -110,14 +116,13 @@ def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> Throwawa
         created.start()
 
     _finish(pool.submit(start, container) for container in first)
+    lease = pool.submit(held.enter_context, hold_lease(client, plan))
     others = [pool.submit(start, container) for container in containers if container not in first]
     from topologies.throwaway.ready import make_ready  # noqa: PLC0415 - slow, so it loads while Docker works
 
-    _finish(others)
-    lease = pool.submit(held.enter_context, hold_lease(client, plan))
+    _finish([lease, *others])
     image_id = client.api.inspect_image(plan.image)["Id"]
     observation = make_ready(_access(plan, secrets, image_id, ""))
-    lease.result()
     version = " ".join(sorted({node.info.version for node in observation.nodes if node.info}))
     connection = outputs.connection(plan, secrets.passwords, secrets.certificates.ca)
     return ThrowawayStack(_access(plan, secrets, image_id, version), connection)

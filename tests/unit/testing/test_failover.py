@@ -24,4 +24,8 @@ from topologies.testing.failover import why_no_failover
 def test_a_failover_needs_votes_and_a_replica_that_may_take_writes(topology, away, reason):
     stack = inventory(topology)
     roles = Roles(stack, {node.shard: node.name for node in stack.data_nodes if node.role == "primary"})
-    assert why_no_failover(roles, away) == reason
+    assert why_no_failover(roles, away, not away.isdisjoint(roles.primaries.values())) == reason
+
+
+def test_a_failover_that_has_happened_already_can_be_waited_for():
+    assert why_no_failover(Roles(inventory("sentinel"), {1: "node-2"}), {"node-1"}, has_lost_primary=True) is None

@@ -7,7 +7,7 @@ import pytest
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import spec_from_data
 from topologies.spec.stack_name import STACK_NAME
-from topologies.throwaway.isolation import isolated, without_other_topologies
+from topologies.throwaway.isolation import copied_spec, isolated
 from topologies.throwaway.names import new_name
 
 SOURCES: list[dict[str, Any]] = [
@@ -24,8 +24,9 @@ SOURCES: list[dict[str, Any]] = [
 @pytest.mark.parametrize("source", SOURCES, ids=lambda source: str(source["topology"]))
 def test_a_copy_has_the_same_shape_on_addresses_of_its_own_and_no_agent_or_kept_volumes(source) -> None:
     original = Spec.model_validate(source)
-    made = spec_from_data(isolated(without_other_topologies(original.as_data())), "the copy", "copy")
-    for field in ("topology", "engine", "memory", "persistence", "parameters", "shard_count", "replica_count", "sentinel"):
+    made = spec_from_data(isolated(copied_spec(original.as_data())), "the copy", "copy")
+    assert made.engine.model_dump() == original.engine.model_dump()
+    for field in ("topology", "memory", "persistence", "parameters", "shard_count", "replica_count", "sentinel"):
         assert getattr(made, field) == getattr(original, field)
     assert (made.network.subnet, made.backup.schedule, made.data.on_destroy, made.change.surge) == (None, None, "delete", False)
 

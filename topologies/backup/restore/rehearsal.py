@@ -24,7 +24,7 @@ from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access
 from topologies.stack.stack import locks_of
-from topologies.throwaway.isolation import without_other_topologies
+from topologies.throwaway.isolation import copied_spec
 from topologies.throwaway.stack import throwaway_stack
 
 PURPOSE = "rehearsal"
@@ -59,7 +59,8 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     """
     manifest = run_job(backups, Show(backup))
 
-    copied = without_other_topologies({**(spec or manifest.spec), "objectives": {}})
+    engine = backups.access.inventory.engine if spec and backups.access else None
+    copied = copied_spec({**(spec or manifest.spec), "objectives": {}}, engine)
     began = time.monotonic()
     try:
         with (
