@@ -106,7 +106,7 @@ def _stack(shards: int, fields: Mapping[str, Any]) -> Iterator[Access]:
 def _measure(access: Access, way: Way, tls: bool) -> Figures:
     servers = [Server(_address(access.inventory.node(name), way, tls), tag) for name, tag in _tags(access).items()]
     seconds, _ = server_work(access)
-    rate, p99 = _load(servers, USER, tls)
+    rate, p99 = run_load(servers, USER, tls)
     return Figures(rate, p99, (server_work(access)[0] - seconds) / (2 * REQUESTS) * 1e6)
 
 
@@ -143,13 +143,13 @@ def _measure_bare(way: Way) -> Figures:
             return float(fields["used_cpu_user"]) + float(fields["used_cpu_sys"])
 
         before = seconds()
-        rate, p99 = _load([Server(address)], "default", tls=False)
+        rate, p99 = run_load([Server(address)], "default", tls=False)
         return Figures(rate, p99, (seconds() - before) / (2 * REQUESTS) * 1e6)
     finally:
         docker("rm", "-f", "-v", server)
 
 
-def _load(servers: list[Server], user: str, tls: bool) -> tuple[float, float]:
+def run_load(servers: list[Server], user: str, tls: bool) -> tuple[float, float]:
     """Requests per second of all servers together, and the worst p99 in ms."""
     seconds, p99 = 0.0, 0.0
     share, connections = REQUESTS // len(servers), CONNECTIONS // len(servers)

@@ -24,8 +24,6 @@ jobs:
           python -m venv "$PROJECT/.venv"
           "$PROJECT/.venv/bin/pip" install --quiet --requirement "$PROJECT/requirements.txt"
           echo "$PWD/$PROJECT/.venv/bin" >> "$GITHUB_PATH"
-      - name: Image for the clients of drills
-        run: docker build --tag redis-topologies/client:1 - < "$(python -c 'from topologies.paths import CLIENT_DOCKERFILE as f; print(f)')"
       - run: bash "$PROJECT/check.sh" "$PROJECT" "origin/$GITHUB_BASE_REF" $DRILLS
       - name: Comment with the preview
         if: always() && hashFiles('reports/comment.md') != ''

@@ -15,7 +15,6 @@ redis-topology:
     - python3 -m venv "$PROJECT/.venv"
     - export PATH="$PWD/$PROJECT/.venv/bin:$PATH"
     - pip install --quiet --requirement "$PROJECT/requirements.txt"
-    - docker build --tag redis-topologies/client:1 - < "$(python -c 'from topologies.paths import CLIENT_DOCKERFILE as f; print(f)')"
   script:
     - bash "$PROJECT/check.sh" "$PROJECT" "origin/$CI_MERGE_REQUEST_TARGET_BRANCH_NAME" $DRILLS
   after_script:
