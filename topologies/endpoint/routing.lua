@@ -42,25 +42,26 @@ local function leaders(view, votes)
     return found, most
 end
 
--- A primary votes for itself, a replica for its primary. The second result is whether every declared node was heard.
+-- A primary votes for itself, a replica for its primary. The second result lists declared nodes without a vote.
 local function votes_of_nodes(view)
-    local votes, is_complete = {}, true
+    local votes, silent = {}, {}
     for address, node in pairs(view.nodes) do
         if not node.is_known then
-            is_complete = is_complete and not node.is_declared
+            silent[#silent + 1] = node.is_declared and address or nil
         elseif node.info.master_host ~= NO_PRIMARY_YET then
             votes[#votes + 1] = node.info.master_host or address
         end
     end
-    return votes, is_complete
+    return votes, silent
 end
 
 local function elected_by_sentinels(view)
     local found, most = leaders(view, view.votes)
     if most * 2 > view.sentinels then return found[1] end
-    -- Losing the sentinels need not stop applications: if all nodes agree, nobody was promoted.
-    local votes, is_complete = votes_of_nodes(view)
+    -- Losing the sentinels need not stop applications: if all other nodes follow one, nobody was promoted.
+    local votes, silent = votes_of_nodes(view)
     found, most = leaders(view, votes)
+    local is_complete = #silent == 0 or (#silent == 1 and silent[1] == found[1])
     if is_complete and #found == 1 and most == #votes then return found[1] end
     return nil, "neither a majority of the sentinels nor all nodes name the same primary"
 end
@@ -80,7 +81,7 @@ end
 -- falls behind with the next write, so the primary's offset must have been read after the promotion.
 local function is_handing_over(view, primary)
     for _, node in pairs(view.nodes) do
-        if node.is_answering and was_promoted_from(node, primary) and primary.asked >= node.changed then
+        if node.is_known and was_promoted_from(node, primary) and primary.asked >= node.changed then
             if tonumber(node.info.second_repl_offset) > tonumber(primary.info.master_repl_offset) then return true end
         end
     end

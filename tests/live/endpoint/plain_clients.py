@@ -1,5 +1,6 @@
 """Clients that know one URL, and never repeat a command."""
 
+import contextlib
 import threading
 import time
 from collections import Counter
@@ -30,6 +31,17 @@ def node_of(client, access):
     """The node that a client is connected to."""
     run_id = client.info("server")["run_id"]
     return next(node.name for node in observe(access).nodes if node.info and node.info.run_id == run_id)
+
+
+@contextlib.contextmanager
+def undisturbed_subscriber(stack):
+    """It is silent during the block, and still gets a message after it."""
+    with client_of(stack).pubsub() as subscriber:
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=SECONDS)["type"] == "subscribe"
+        yield
+        assert client_of(stack).publish("news", "still there") == 1
+        assert subscriber.get_message(timeout=SECONDS)["data"] == "still there"
 
 
 class Writers:

@@ -9,6 +9,7 @@ from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_
 from tests.live.harness import throw_away_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
+from topologies.servers.node_connections import node_client
 from topologies.switchover import switchover
 
 DOWN_AFTER = 2
@@ -83,7 +84,7 @@ def test_a_hung_primary_loses_its_connections_and_gets_none_when_it_returns(stac
     assert not writers.lost()
 
 
-def test_connections_outlive_a_slow_command_and_the_loss_of_all_sentinels(stack, access):
+def test_connections_outlive_a_silent_primary_and_the_loss_of_all_sentinels(stack, access):
     client = client_of(stack, single_connection_client=True)
     connection = client.client_id()
     sentinels = [stack.container(node.name) for node in access.inventory.sentinels]
@@ -91,7 +92,7 @@ def test_connections_outlive_a_slow_command_and_the_loss_of_all_sentinels(stack,
         sentinel.kill()
     try:
         assert client.blpop("nothing", timeout=DOWN_AFTER + 1) is None
-        client.eval("local t = redis.call('TIME')[1] while redis.call('TIME')[1] - t < 2 do end", 0)
+        node_client(access, access.inventory.node(primary_of(access))).client_pause((DOWN_AFTER + 1) * 1000)
         assert client.client_id() == connection
     finally:
         for sentinel in sentinels:
