@@ -20,8 +20,9 @@ from topologies.servers.node_connections import Fleet, Refused
 from topologies.servers.replies import Replication, Reply, items, sentinel_entry
 from topologies.servers.replies import role as parse_role
 from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
+from topologies.waiting import Wait, wait_until
 
-POLL_SECONDS = 0.01
+POLL_SECONDS = 0.004
 CATCH_UP_SECONDS = 5.0
 GOOD_MOMENT_SECONDS = 4.0
 GOOD_AGE_MS = range(560, 680)
@@ -153,13 +154,8 @@ def _role(fleet: Fleet, node: NodeEntry) -> Replication | None:
 
 
 def _await(condition: Callable[[], bool], seconds: float, what: str) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() >= deadline:
-            raise Undetermined(
-                f"{what} did not come true within {seconds:g} s; look with redis-topologies status before trying again"
-            )
-        time.sleep(POLL_SECONDS)
+    remedy = "look with `redis-topologies status` before trying again"
+    wait_until(what, lambda: None if condition() else "not yet", seconds, POLL_SECONDS, error=Undetermined, remedy=remedy)
 
 
 def _is_primary(fleet: Fleet, node: NodeEntry) -> bool:
@@ -287,17 +283,15 @@ def _await_good_moment(fleet: Fleet, asked: Iterable[NodeEntry], service: str) -
     """
     for sentinel in asked:
         link = fleet.links[sentinel.name]
-        deadline = time.monotonic() + GOOD_MOMENT_SECONDS
-        period = 0
+        wait, period = Wait("a good moment for the sentinel", GOOD_MOMENT_SECONDS, POLL_SECONDS), 0
         try:
-            while time.monotonic() < deadline:
+            while wait.pause():
                 wanted, now = info_moment(_info_ages(link.ask("SENTINEL", "REPLICAS", service)))
                 if wanted != period:
                     link.ask("SENTINEL", "DEBUG", "info-period", wanted)
                     period = wanted
                 if now:
                     return
-                time.sleep(POLL_SECONDS)
             link.ask("SENTINEL", "DEBUG", "info-period", INFO_MS)
         except ToolkitError:
             return
