@@ -317,7 +317,7 @@ def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> li
 def _convergence(
     args: TopologyArgs, base: _Foundation, containers: Sequence[docker.Container], parent: pulumi.Resource
 ) -> Convergence:
-    props = {
+    props: dict[str, Any] = {
         "inventory": base.declared,
         "credentials": pulumi.Output.secret(base.credentials.passwords),
         "revisions": {"containers": [container.id for container in containers], "files": base.files.apply(digest)},
@@ -344,7 +344,11 @@ def _restoration(
     source = plan.spec.restore_from
     if source is None:
         return None
-    props = {"inventory": inventory, "credentials": pulumi.Output.secret(passwords), "source": source.model_dump(mode="json")}
+    props: dict[str, Any] = {
+        "inventory": inventory,
+        "credentials": pulumi.Output.secret(passwords),
+        "source": source.model_dump(mode="json"),
+    }
     return Restoration(plan.resource_name("restoration"), props, pulumi.ResourceOptions(parent=parent, depends_on=[convergence]))
 
 
