@@ -114,8 +114,8 @@ def converge(
 
 def _is_restored_next(observation: Observation, inventory: Inventory) -> bool:
     """Whether the stack is new, and `up` restores the backup of its spec after this."""
-    source = inventory.spec.get("restore_from")
-    return source is not None and {node.closed_for for node in observation.closed_nodes} == {backup_to_come(source["stack"])}
+    source = inventory.declared.restore_from
+    return source is not None and {node.closed_for for node in observation.closed_nodes} == {backup_to_come(source.stack)}
 
 
 def _await_sound(fleet: Fleet, access: Access, observation: Observation) -> Observation:

@@ -14,7 +14,6 @@ import pytest
 from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.servers.application_client import TopologyClient, application_client
-from topologies.spec.fields.stack import HostSpec
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pulumi import load_access
 from topologies.stack.stack import origin_of
@@ -64,8 +63,7 @@ def engines_of(config: pytest.Config) -> dict[str, docker.DockerClient | Unreach
     """
     if ENGINES not in config.stash:
         inventory = access_of(config).inventory
-        hosts = {name: HostSpec.model_validate(host) for name, host in (inventory.spec.get("hosts") or {}).items()}
-        found = clients_or_errors(hosts).items()
+        found = clients_or_errors(inventory.declared.hosts).items()
         needed = inventory.docker_hosts
         config.stash[ENGINES] = {name: one for name, one in found if name in needed or not isinstance(one, Unreachable)}
     return config.stash[ENGINES]
@@ -81,11 +79,11 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
         "test_sentinel.py": bool(inventory.sentinels),
         "test_replication.py": inventory.replicas > 0,
         "test_one_primary.py": inventory.topology != "cluster",
-        "test_backups.py": inventory.spec["backup"]["schedule"] is not None or inventory.spec["backup"]["point_in_time"],
+        "test_backups.py": inventory.declared.backup.schedule is not None or inventory.declared.backup.point_in_time,
         "test_endpoint.py": bool(inventory.endpoints),
         "test_encryption.py": inventory.tls,
-        "test_loopback.py": reads_this_machine() and inventory.spec["network"]["publish"] and not inventory.spec.get("hosts"),
-        "test_hosts.py": bool(inventory.spec.get("hosts")),
+        "test_loopback.py": reads_this_machine() and inventory.declared.network.publish and not inventory.is_on_hosts,
+        "test_hosts.py": inventory.is_on_hosts,
     }
     if collection_path.name in OF_ALL_NODES and any(isinstance(one, Unreachable) for one in engines_of(config).values()):
         return True

@@ -134,7 +134,7 @@ def test_the_output_names_every_node_for_the_host(connection: dict[str, Any], in
     wanted = {f"{node.address}:{node.port}": "{}:{}".format(*endpoint(node)) for node in inventory.nodes}
     if inventory.announced_name:
         assert not connection["host"]["address_remap"]
-    elif inventory.spec["network"]["publish"]:
+    elif inventory.declared.network.publish:
         assert wanted.items() <= connection["host"]["address_remap"].items()
 
 

@@ -13,7 +13,7 @@ def test_the_server_is_of_the_engine_and_version_of_the_inventory(node: Subject)
 
 
 def test_the_version_is_of_the_declared_series(node: Subject) -> None:
-    declared = node.access.inventory.spec["engine"]["version"]
+    declared = node.access.inventory.declared.engine.version
     assert node.access.inventory.engine.version.startswith(f"{declared}.")
 
 
@@ -32,10 +32,10 @@ def test_the_live_configuration_is_the_declared_one(data_node: Subject) -> None:
 
 
 def test_the_declared_limits_and_policies_stand_in_the_inventory(data_node: Subject) -> None:
-    spec, parameters = data_node.access.inventory.spec, data_node.access.inventory.parameters["data"]
-    assert parameters["maxmemory"] == str(spec["memory"]["maxmemory"])
-    assert parameters["maxmemory-policy"] == spec["memory"]["eviction"]
-    assert parameters["appendonly"] == ("yes" if spec["persistence"]["policy"] in ("aof", "both") else "no")
+    spec, parameters = data_node.access.inventory.declared, data_node.access.inventory.parameters["data"]
+    assert parameters["maxmemory"] == str(spec.memory.maxmemory)
+    assert parameters["maxmemory-policy"] == spec.memory.eviction
+    assert parameters["appendonly"] == ("yes" if spec.persistence.policy in ("aof", "both") else "no")
 
 
 def test_the_server_accepts_as_many_clients_as_its_files_allow(data_node: Subject) -> None:

@@ -3,7 +3,6 @@
 import docker
 
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
-from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.verify.subject import LABEL, Subject
 
@@ -45,16 +44,16 @@ def test_the_data_lies_on_the_volume_of_the_inventory(node: Subject) -> None:
 
 
 def test_the_memory_limit_is_the_planned_one_without_swap(node: Subject) -> None:
-    spec = Spec.model_validate(node.access.inventory.spec)
+    spec = node.access.inventory.declared
     planned = SENTINEL_CONTAINER_LIMIT if node.entry.is_sentinel else container_limit(spec)
     assert planned <= node.limits["Memory"] < planned + MIB
     assert node.limits["MemorySwap"] == node.limits["Memory"], "swap would hide a node that is too large, by being slow"
 
 
 def test_the_memory_limit_leaves_room_for_a_snapshot_under_writes(data_node: Subject) -> None:
-    spec = data_node.access.inventory.spec
-    data = spec["memory"]["maxmemory"] * (1 + spec["memory"]["copy_on_write_headroom"])
-    assert data_node.limits["Memory"] > data + spec["replication"]["backlog"]
+    spec = data_node.access.inventory.declared
+    data = spec.memory.maxmemory * (1 + spec.memory.copy_on_write_headroom)
+    assert data_node.limits["Memory"] > data + spec.replication.backlog
 
 
 def test_the_kernel_enforces_the_memory_limit(node: Subject) -> None:
@@ -71,22 +70,22 @@ def test_logs_are_bounded(node: Subject) -> None:
 
 
 def test_the_restart_policy_is_the_declared_one(node: Subject) -> None:
-    spec = Spec.model_validate(node.access.inventory.spec)
+    spec = node.access.inventory.declared
     stays_down = spec.restart_policy == "never" and not node.entry.is_sentinel
     assert node.limits["RestartPolicy"]["Name"] == ("no" if stays_down else "unless-stopped")
 
 
 def test_a_stop_waits_as_long_as_declared_before_it_kills(node: Subject) -> None:
-    assert node.inspection["Config"]["StopTimeout"] == node.access.inventory.spec["limits"]["stop_timeout_seconds"]
+    assert node.inspection["Config"]["StopTimeout"] == node.access.inventory.declared.limits.stop_timeout_seconds
 
 
 def test_only_the_ports_of_the_server_are_published_and_only_on_the_declared_address(node: Subject) -> None:
     published = {port: bindings for port, bindings in node.inspection["NetworkSettings"]["Ports"].items() if bindings}
-    if not node.access.inventory.spec["network"]["publish"]:
+    if not node.access.inventory.declared.network.publish:
         assert published == {}
         return
-    spec = node.access.inventory.spec
-    address = (spec.get("hosts") or {}).get(node.entry.docker_host, spec["network"])["address"]
+    spec = node.access.inventory.declared
+    address = spec.hosts.get(node.entry.docker_host, spec.network).address
     assert published == {
         f"{inside}/tcp": [{"HostIp": address, "HostPort": str(outside)}] for inside, outside in node.entry.published
     }
@@ -119,7 +118,7 @@ def test_the_network_is_the_stacks_own_with_the_subnet_of_the_inventory(
     network.reload()
     assert [config["Subnet"] for config in network.attrs["IPAM"]["Config"]] == [inventory.network.subnet]
     assert network.attrs["Labels"][f"{LABEL}.stack"] == inventory.stack
-    assert network.attrs["Driver"] == ("overlay" if inventory.spec.get("hosts") else "bridge")
+    assert network.attrs["Driver"] == ("overlay" if inventory.is_on_hosts else "bridge")
 
 
 def test_pending_connections_may_wait_in_a_queue_longer_than_the_kernels_old_default(node: Subject) -> None:

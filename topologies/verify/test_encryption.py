@@ -27,7 +27,7 @@ def test_plaintext_is_accepted_only_where_it_is_declared(node: Subject) -> None:
 
 def test_the_certificate_is_valid_for_every_name_under_which_clients_reach_the_node(node: Subject) -> None:
     # Certificates from elsewhere need no names: stacks announce addresses.
-    names = () if node.access.inventory.spec["tls"].get("ca") else (node.name, node.entry.container)
+    names = () if node.access.inventory.declared.tls.ca else (node.name, node.entry.container)
     for name in (node.entry.address, node.entry.host, *names, *filter(None, [node.access.inventory.announced_name])):
         assert certificate(node, name)["subjectAltName"]
 

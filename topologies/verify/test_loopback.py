@@ -5,5 +5,5 @@ from topologies.verify.subject import Subject
 
 
 def test_somebody_listens_on_the_published_ports_and_on_the_declared_address_alone(node: Subject) -> None:
-    address = node.access.inventory.spec["network"]["address"]
+    address = node.access.inventory.declared.network.address
     assert all(listeners(port) == {address} for _, port in node.entry.published)

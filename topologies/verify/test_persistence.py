@@ -4,7 +4,7 @@ from topologies.verify.subject import Subject
 
 
 def policy(node: Subject) -> str:
-    return str(node.access.inventory.spec["persistence"]["policy"])
+    return str(node.access.inventory.declared.persistence.policy)
 
 
 def test_the_append_only_file_is_on_as_declared(data_node: Subject) -> None:
@@ -23,11 +23,11 @@ def test_the_append_only_file_lies_on_the_data_volume_exactly_when_declared(data
 
 
 def test_the_append_only_file_reaches_the_disk_as_often_as_declared(data_node: Subject) -> None:
-    assert data_node.config("appendfsync") == data_node.access.inventory.spec["persistence"]["aof"]["fsync"]
+    assert data_node.config("appendfsync") == data_node.access.inventory.declared.persistence.aof.fsync
 
 
 def test_snapshots_are_taken_at_the_declared_points(data_node: Subject) -> None:
-    points = data_node.access.inventory.spec["persistence"]["rdb"]["save"]
+    points = data_node.access.inventory.declared.persistence.rdb.save
     wanted = " ".join(f"{seconds} {changes}" for seconds, changes in points) if policy(data_node) in ("rdb", "both") else ""
     assert data_node.config("save") == wanted
 

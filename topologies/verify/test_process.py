@@ -17,8 +17,8 @@ def test_exactly_one_server_runs_below_the_start_script(node: Subject) -> None:
 
 
 def test_the_server_runs_as_the_declared_user_and_not_as_root(node: Subject) -> None:
-    engine = node.access.inventory.spec["engine"]
-    assert node.inspection["Config"]["User"] == (engine["user"] or engine["name"])
+    engine = node.access.inventory.declared.engine
+    assert node.inspection["Config"]["User"] == (engine.user or engine.name)
     own_id = node.shell("id -u").strip()
     user_ids = {word for process in node.processes for word in process.status["Uid"].split()}
     assert user_ids == {own_id}
@@ -45,12 +45,12 @@ def test_a_system_call_filter_is_in_force_as_far_as_the_engine_has_one(node: Sub
 
 
 def test_the_server_may_open_as_many_files_as_declared(node: Subject) -> None:
-    files = str(node.access.inventory.spec["limits"]["files"])
+    files = str(node.access.inventory.declared.limits.files)
     assert node.server.limits["Max open files"] == files
 
 
 def test_the_number_of_processes_is_bounded_as_declared(node: Subject) -> None:
-    processes = str(node.access.inventory.spec["limits"]["processes"])
+    processes = str(node.access.inventory.declared.limits.processes)
     assert node.server.limits["Max processes"] == processes
 
 

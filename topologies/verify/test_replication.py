@@ -95,7 +95,7 @@ def test_wait_confirms_a_write_on_every_replica(
 def test_a_short_outage_of_a_replica_fits_into_the_backlog(data_node: Subject) -> None:
     state = data_node.info("replication")
     assert state["repl_backlog_active"] == "1"
-    assert int(state["repl_backlog_size"]) >= data_node.access.inventory.spec["replication"]["backlog"]
+    assert int(state["repl_backlog_size"]) >= data_node.access.inventory.declared.replication.backlog
 
 
 def test_a_node_logs_in_to_its_primary_as_the_replication_user(data_node: Subject) -> None:

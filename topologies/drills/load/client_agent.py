@@ -32,6 +32,7 @@ from topologies.drills.load.heartbeat import Heartbeat
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.requests import track_requests
 from topologies.servers.connect import connect_as_application
+from topologies.waiting import Wait
 
 FLUSH_SECONDS = 0.1
 """A line waits at most this long before it leaves the process."""
@@ -76,9 +77,9 @@ class ClientAgent:
         Heartbeat("clients", origin, self._ended, self._stalls.append).start()
         for client in self.clients:
             client.start()
-        deadline = time.monotonic() + CONNECT_SECONDS
+        wait = Wait("the clients to connect", CONNECT_SECONDS)
         for client in self.clients:
-            client.connected.wait(max(0.0, deadline - time.monotonic()))
+            client.connected.wait(wait.left)
         now = time.monotonic_ns()
         for client in self.clients:
             client.start_at = now
@@ -94,9 +95,9 @@ class ClientAgent:
     def stop(self) -> dict[str, Any]:
         for client in self.clients:
             client.stop.set()
-        deadline = time.monotonic() + JOIN_SECONDS
+        wait = Wait("the clients to end", JOIN_SECONDS)
         for client in self.clients:
-            client.join(max(0.0, deadline - time.monotonic()))
+            client.join(wait.left)
         self.flush()
         return {"operations": self._operations, "threads": sum(client.is_alive() for client in self.clients)}
 

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from topologies.drills.faults.containers import HELPER_IMAGE, PURPOSE
 from topologies.hosts import owned_objects
+from topologies.hosts.container import ContainerDescription, Mount, run_command
 from topologies.hosts.docker_cli import docker_command
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory, NodeEntry
@@ -15,7 +16,7 @@ MAIN_OCTET, SIDE_OCTET, WATCHER_OCTET = 249, 250, 251
 CUT_OFF = "cut-off"
 """The side of the network on which clients are cut off together with a primary."""
 SHARED_FOLDER = "/shared"
-MEMORY_MB = 512
+MEMORY_MB, TMP_MB = 512, 64
 CLIENT_MB, CLIENT_NODE_MB = 5, 0.05
 """What a client of a cluster has in memory, and how much more for each node: redis-py keeps every slot and an object for each
 node, and both a second time while it learns who is primary now."""
@@ -40,15 +41,19 @@ class ClientContainer:
 
     def command(self) -> list[str]:
         """The command that starts it with a Python program."""
-        labels = owned_objects.labels(PURPOSE, self.stack)
-        shared = ["--volume", f"{self.shared_volume}:{SHARED_FOLDER}"] if self.shared_volume else []
-        return [
-            *docker_command(self.engine), "run", "--rm", "--interactive", "--init", "--name", self.name,
-            *(word for name, value in labels.items() for word in ("--label", f"{name}={value}")),
-            "--network", self.network, "--ip", self.address, "--log-driver", "none", "--read-only", "--tmpfs", "/tmp",  # noqa: S108 - the container's own
-            "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--user", "65534:65534", "--memory", f"{self.memory_mb}m",
-            "--pids-limit", "512", "--stop-timeout", "1", *shared, HELPER_IMAGE, "python3", "-c",
-        ]  # fmt: skip
+        description = ContainerDescription(
+            image=HELPER_IMAGE,
+            command=["python3", "-c"],
+            labels=owned_objects.labels(PURPOSE, self.stack),
+            name=self.name,
+            mounts=[Mount(self.shared_volume, SHARED_FOLDER, writable=True)] if self.shared_volume else [],
+            network=self.network,
+            address=self.address,
+            memory_mib=self.memory_mb,
+            tmp_mib=TMP_MB,
+            stop_seconds=1,
+        )
+        return run_command(description, self.engine)
 
     @property
     def once_started(self) -> "StartedContainer":

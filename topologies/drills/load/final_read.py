@@ -10,6 +10,7 @@ from topologies.drills.load import connections
 from topologies.drills.load.client_thread import content_of, key_of
 from topologies.drills.load.process_settings import ClientSettings, LaneSettings
 from topologies.drills.load.requests import error_name, last_request
+from topologies.waiting import Wait
 
 TIMEOUT_SECONDS = 2.0
 PAUSE_SECONDS = 0.1
@@ -26,7 +27,7 @@ def read_lane(
     record: Callable[[FinalRead], None],
 ) -> None:  # fmt: skip
     """Read the values 1 to `last_value` of a lane. Chunks that cannot be read within `seconds` are recorded as errors."""
-    deadline = time.monotonic() + seconds
+    wait = Wait(f"the final read of lane {lane.lane}", seconds, PAUSE_SECONDS)
     client: connections.Client | None = None
     for first in range(0, last_value + 1, CHUNK):
         last = min(first + CHUNK - 1, last_value)
@@ -38,11 +39,10 @@ def read_lane(
                 entries = client.execute_command("XRANGE", key_of(lane.key, first), "-", "+")
             except Exception as error:
                 client = None
-                if time.monotonic() > deadline:
+                if not wait.pause(error_name(error)):
                     now = time.monotonic_ns() - origin
                     record(FinalRead(now, lane.lane, max(first, 1), last, (), (), None, error_name(error)))
                     break
-                time.sleep(PAUSE_SECONDS)
             else:
                 address = last_request().address
                 node = next((node.name for node in settings.nodes if (node.host, node.port) == address), None)

@@ -86,8 +86,7 @@ def adapt_load(load: Load, inventory: Inventory) -> Load:
     2 s. So it gets that time, and the clients send no more than fits into it.
     """
     load = replace(load, clients=max(load.clients, len(inventory.shards)))
-    fsync = inventory.spec.get("persistence", {}).get("aof", {}).get("fsync", "everysec")
-    if load.mode != "waitaof" or fsync == "always":
+    if load.mode != "waitaof" or inventory.declared.persistence.aof.fsync == "always":
         return load
     rate = min(load.rate, load.clients * SYNCS_PER_SECOND) if load.rate else 0.0
     return replace(load, rate=rate, acks_ms=SYNC_MS, request_timeout=SYNC_MS / 1000 + load.request_timeout)

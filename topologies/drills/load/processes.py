@@ -2,7 +2,6 @@
 
 import contextlib
 import tempfile
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
@@ -36,6 +35,7 @@ from topologies.drills.load.role_watcher import WatchedNode, WatcherSettings
 from topologies.hosts import owned_objects
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.waiting import Wait
 
 MAIN = "main"
 NAMES = {MAIN: "the load", CUT_OFF: "the load that is cut off"}
@@ -94,14 +94,14 @@ class LoadProcesses:
     def wait_writable(self, shards: Sequence[int], since: int, seconds: float) -> bool:
         """Wait until every client on the main side of these shards had a write acknowledged that it started after `since`."""
         lanes = {lane for lane, shard in self.shard_of_lane.items() if shard in shards and lane in self.main_lanes}
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline:
+        wait = Wait("acknowledged writes", seconds, POLL_SECONDS)
+        while True:
             acknowledged = self.clients[MAIN].ask("last_acknowledged")["lanes"]
             if all(acknowledged.get(str(lane), 0) > since for lane in lanes):
                 return True
             self.check()
-            time.sleep(POLL_SECONDS)
-        return False
+            if not wait.pause():
+                return False
 
     def renew_logins(self, access: Access, seconds: float) -> None:
         """Give all processes new passwords and certificates; each client uses them from a random moment within `seconds`."""

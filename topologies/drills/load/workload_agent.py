@@ -23,6 +23,7 @@ from topologies.drills.workloads.player import Instance, Player, WorkloadSetting
 from topologies.drills.workloads.registry import WORKLOADS
 from topologies.recipes.cache_aside import DatabaseUnavailable
 from topologies.servers.connect import connect_as_application
+from topologies.waiting import Wait, retry
 
 JOIN_SECONDS = 15.0
 RETRY_SECONDS = 0.2
@@ -75,9 +76,9 @@ class WorkloadProcess:
     def stop(self) -> dict[str, Any]:
         for instance in self._instances:
             instance.stopped.set()
-        deadline = time.monotonic() + JOIN_SECONDS
+        wait = Wait("the workloads to end", JOIN_SECONDS)
         for instance in self._instances:
-            instance.join(max(0.0, deadline - time.monotonic()))
+            instance.join(wait.left)
         self.flush()
         failure = next((instance.failure for instance in self._instances if instance.failure), None)
         running = sum(instance.is_alive() for instance in self._instances)
@@ -112,16 +113,12 @@ class WorkloadProcess:
 
 def _with_patience(job: Callable[[Instance], object], player: Player, seconds: float) -> bool:
     """Does a job, again and again while Redis or the database does not answer; whether it succeeded."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            job(_Auditor(player))
-        except (redis.RedisError, DatabaseUnavailable):
-            if time.monotonic() > deadline:
-                return False
-            time.sleep(RETRY_SECONDS)
-        else:
-            return True
+    silent = (redis.RedisError, DatabaseUnavailable)
+    try:
+        retry("an answer", lambda: job(_Auditor(player)), seconds, RETRY_SECONDS, on=silent)
+    except silent:
+        return False
+    return True
 
 
 class _Auditor(Instance):
