@@ -100,8 +100,9 @@ local function update()
     local now = Watch.now()
     local decision = routing.decide(observe(now), settings.max_lag_seconds)
     local primary, readers = nodes[decision.primary], {}
-    for position, address in ipairs(decision.replicas) do
-        readers[position], nodes[address].last_readable = nodes[address], now
+    for _, address in ipairs(decision.replicas) do
+        nodes[address].last_readable = now
+        if nodes[address].is_answering then readers[#readers + 1] = nodes[address] end
     end
     if primary then primary.last_readable = now end
     route.primary, route.writer, route.readers = primary, choose_writer(primary, now), readers

@@ -93,7 +93,7 @@ local function replicas_in_sync(view, address, max_lag)
     local primary, found = view.nodes[address], {}
     for replica, lag in pairs(primary.info.lags) do
         local node = view.nodes[replica]
-        if node and node.is_answering and node.info.master_host == address and lag <= max_lag then
+        if node and node.info and node.info.master_host == address and lag <= max_lag then
             found[#found + 1] = replica
         end
     end
@@ -102,7 +102,7 @@ local function replicas_in_sync(view, address, max_lag)
 end
 
 -- Returns the address of the `primary`, or the `reason` why there is none, and the addresses of the `replicas` to read from.
--- A primary that is silent stays the primary until it is voted out: one slow command must not disconnect every client.
+-- A silent primary stays until it is voted out, and a silent replica until it lags: one slow command must not disconnect every client.
 function routing.decide(view, max_lag)
     local address, reason = (view.sentinels > 0 and elected_by_sentinels or elected_by_nodes)(view)
     if not address then return { reason = reason, replicas = {} } end

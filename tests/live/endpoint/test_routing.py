@@ -41,7 +41,7 @@ CASES = {
     # name: view, primary, replicas
     "all agree": (case(primary(lags=IN_SYNC), replica("a"), replica("a"), "aaa"), "a", "bc"),
     "a replica lags": (case(primary(lags={"b": 0, "c": 6}), replica("a"), replica("a"), "aaa"), "a", "b"),
-    "a replica is copying or silent": (case(primary(lags={"b": 0}), replica("a", **SLOW), replica("a"), "aaa"), "a", ""),
+    "one replica is slow, one is copying": (case(primary(lags={"b": 2}), replica("a", **SLOW), replica("a"), "aaa"), "a", "b"),
     "the primary is silent, not voted out": (case(primary(lags=IN_SYNC, **SILENT), replica("a"), replica("a"), "aaa"), "a", "bc"),
     "the old primary is back": (case(primary(offset=500), successor(), replica("b"), "bbb"), "b", ""),
     "one sentinel is behind": (case(primary(**SILENT), successor(), replica("b"), "abb"), "b", ""),
