@@ -5,6 +5,7 @@ from pathlib import Path
 from string import Template
 from typing import Any, get_args
 
+from topologies.endpoint.bounds import NOTICE_SECONDS, cut_off_seconds
 from topologies.paths import PROJECT_FOLDER
 from topologies.plan.objectives_view import kinds
 from topologies.spec.default_objectives import OTHERS_SECONDS, REDUNDANCY_SECONDS, objectives_of, policy_of
@@ -119,6 +120,8 @@ def page() -> str:
         valkey_crash=unavailable(spec("cluster", engine={"name": "valkey", "version": "9.1"}), "crash"),
         sentinel_replicas=sentinel.replica_count,
         cluster_replicas=cluster.replica_count,
+        endpoint_notice=seconds(NOTICE_SECONDS),
+        endpoint_cut_off=seconds(cut_off_seconds(sentinel)),
         slack=f"{SLACK * 100:g} %",
         in_flight=seconds(REPLICATION_IN_FLIGHT),
         others=seconds(OTHERS_SECONDS),
