@@ -5,12 +5,14 @@ import re
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import docker
 import requests
+from docker.context import ContextAPI
 from docker.errors import DockerException, TLSParameterError
 from docker.utils import kwargs_from_env
 
@@ -32,14 +34,25 @@ TIMEOUT_SECONDS = 120
 
 def address_of(host: str = LOCAL_HOST) -> str:
     """The address of a Docker host."""
-    return (os.environ.get("DOCKER_HOST") or DEFAULT_ADDRESS) if host == LOCAL_HOST else host
+    return (os.environ.get("DOCKER_HOST") or _own_address()) if host == LOCAL_HOST else host
 
 
-def use_no_certificates() -> None:
-    """For a stack on the engine of this environment: when that is a socket, Pulumi's provider must not use certificates for it.
+def _own_address() -> str:
+    """The usual socket. Where that is missing, as with Docker Desktop or a rootless engine, that of the current context."""
+    if not Path(DEFAULT_ADDRESS.removeprefix("unix://")).exists():
+        with suppress(DockerException, OSError, ValueError):  # then the usual socket is reported as missing
+            if (context := ContextAPI.get_current_context()) and is_local(context.Host or ""):
+                return str(context.Host)
+    return DEFAULT_ADDRESS
 
-    They are for the hosts of other stacks then.
+
+def use_own_engine() -> None:
+    """Point Pulumi's provider at the engine of this environment, for a stack without `hosts`.
+
+    The provider does not know the current context. For a socket it must not use certificates, which are for other stacks' hosts.
     """
+    if address_of() != DEFAULT_ADDRESS:
+        os.environ["DOCKER_HOST"] = address_of()
     if is_local(address_of()):
         for name in ("DOCKER_CERT_PATH", "DOCKER_TLS_VERIFY"):
             os.environ.pop(name, None)

@@ -1,8 +1,7 @@
 """Runs `pulumi up` in the middle of another command, such as a rotation."""
 
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import clients_or_errors
-from topologies.spec.fields.stack import Spec
+from topologies.hosts.docker_client import clients_or_errors, use_own_engine
 from topologies.stack.absent_hosts import excluded, leave_out, resources_on
 from topologies.stack.lock import UPDATE
 from topologies.stack.stack import Stack
@@ -15,7 +14,8 @@ def update_stack(stack: Stack, refresh: bool = False) -> str:
     need not answer: they may be drained and switched off.
     """
     inventory, home = stack.access().inventory, stack.home
-    hosts = Spec.model_validate(inventory.spec).hosts
+    if not (hosts := inventory.declared.hosts):
+        use_own_engine()
     unused = {name: host for name, host in hosts.items() if name not in inventory.docker_hosts}
     silent = [name for name, client in clients_or_errors(unused).items() if isinstance(client, Unreachable)] if unused else []
     leave_out(home, silent)

@@ -150,7 +150,7 @@ class ProgramStack(Stack):
 
     def spec(self, changes: Changes | None = None) -> Spec:
         overrides = {path: value for path, value in (changes or {}).items() if value is not None}
-        deployed = Spec.model_validate(self.access().inventory.spec)
+        deployed = self.access().inventory.declared
         if not overrides:
             return deployed
         return spec_from_data(deployed.model_dump(mode="json", exclude_defaults=True), f"stack {self}", self.name, overrides)
