@@ -11,6 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.byte_sizes import format_bytes
+from topologies.endpoint.layout import planned_endpoints
 from topologies.plan.guarantees import guarantees
 from topologies.plan.host_losses import host_losses
 from topologies.plan.nodes import Plan, PlannedNode
@@ -58,6 +59,7 @@ def plan_data(plan: Plan, findings: SpecFindings) -> dict[str, Any]:
             }
             for node in plan.nodes
         ],
+        **({"endpoints": [entry.model_dump() for entry in planned_endpoints(plan)]} if plan.spec.endpoint else {}),
         "host_losses": [
             {
                 "kind": loss.kind,
@@ -207,6 +209,8 @@ def _facts(plan: Plan, with_volumes: bool, machine_memory_bytes: int | None) -> 
         rows["slots"] = f"{SLOTS}, about {SLOTS // spec.shard_count} for each shard"
     if plan.file_server_port:
         rows["point in time"] = f"port {plan.file_server_port} of each host is published for the backup agent"
+    for entry in planned_endpoints(plan):
+        rows[entry.name] = "HAProxy; writes at {}:{}, reads at {}:{}".format(*entry.reach("write"), *entry.reach("read"))
     if plan.sentinels:
         rows["quorum"] = f"{spec.sentinel.quorum} of {spec.sentinel_count} sentinels agree that the primary is down"
     rows |= {
