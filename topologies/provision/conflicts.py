@@ -6,6 +6,7 @@ It runs in the Pulumi program itself, so preview and update both stop, also with
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
+from topologies.endpoint.layout import planned_endpoints
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
@@ -50,7 +51,7 @@ def _on_each_host(
 
 def _foreign_objects(plan: Plan, state: EngineState) -> Iterator[str]:
     """Objects with names of this stack that it did not make."""
-    containers = {plan.carrier, *(node.container for node in plan.nodes)}
+    containers = {plan.carrier, *(node.container for node in plan.nodes), *(entry.container for entry in planned_endpoints(plan))}
     volumes = {node.volume for node in plan.nodes}
     found = [
         *(("container", one.name, one.labels) for one in state.containers if one.name in containers),
@@ -105,6 +106,8 @@ def _ports(plan: Plan, state: EngineState) -> Iterator[str]:
         )
     nodes = (*plan.nodes, *plan.surge)
     wanted = [(node.name, node.container, node.host, port) for node in nodes for port in node.published.values()]
+    endpoints = [entry for entry in planned_endpoints(plan) if entry.docker_host == state.docker_host]
+    wanted += [(entry.name, entry.container, entry.host, port) for entry in endpoints for port in entry.published.values()]
     if plan.file_server_port and plan.data_nodes:
         address = plan.host_address(state.docker_host)
         wanted.append(("the file server of backups", file_server_name(plan), address, plan.file_server_port))

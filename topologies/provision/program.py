@@ -14,6 +14,7 @@ import pulumi
 from docker.errors import DockerException
 
 from topologies.byte_sizes import MIB, format_bytes
+from topologies.endpoint.layout import planned_endpoints
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.health.container_comparison import FIXED, declared_container, live_container
 from topologies.hosts.agent_engine import this_engine
@@ -308,7 +309,8 @@ def _with_details(client: docker.DockerClient, state: EngineState, plan: Plan, c
     address = plan.host_address(state.docker_host)
     if plan.spec.network.publish and is_local(state.address) and not has_address(address):
         state = dataclasses.replace(state, missing_address=address)
-    declared_ports = [port for node in plan.nodes for port in node.published.values() if port not in ALL_PORTS]
+    servers = (*plan.nodes, *planned_endpoints(plan))
+    declared_ports = [port for server in servers for port in server.published.values() if port not in ALL_PORTS]
     if declared_ports and is_local(state.address):
         state = dataclasses.replace(state, busy_ports=state.busy_ports | listening(declared_ports))
     return with_existing_nodes(client, state, plan) if changing else state
