@@ -44,18 +44,6 @@ LOAD_SECONDS = 1200
 READY_SECONDS = 60.0
 
 
-def connection_of(stack: str) -> dict[str, Any]:
-    """The stack's output; raises Unreachable when it is not up."""
-    command = ["pulumi", "stack", "output", "connection", "--json", "--show-secrets", "--stack", stack, "--non-interactive"]
-    answer = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False)
-    if answer.returncode != 0:
-        raise Unreachable(
-            f"stack {stack} is not up ({' '.join(answer.stderr.split())}); run `redis-topologies up --stack {stack}`"
-        )
-    found: dict[str, Any] = json.loads(answer.stdout)
-    return found
-
-
 def environment(folder: Path, connection: dict[str, Any], **more: str) -> dict[str, str]:
     """Environment of the service, with the connection in a private file."""
     file = folder / "connection.json"
@@ -121,9 +109,9 @@ def load(url: str, rate: float, results: Path) -> Iterator["subprocess.Popen[byt
                 process.kill()
 
 
-def run_drill(command: list[str]) -> int:
+def run_drill(command: list[str], variables: dict[str, str]) -> int:
     """Runs the drill; returns its exit code. Ctrl-C is passed on, and the drill heals what it broke before it ends."""
-    with subprocess.Popen(command, cwd=ROOT, stdout=sys.stderr, start_new_session=True) as process:
+    with subprocess.Popen(command, env=variables, stdout=sys.stderr, start_new_session=True) as process:
         try:
             return process.wait()
         except KeyboardInterrupt:
@@ -170,15 +158,15 @@ def main(
     if not PYTHON.exists():
         raise Unreachable("examples/api/.venv is missing; run `bash toolchain/steps/api.sh`")
     directory = report or ROOT / "reports" / f"{stack}-{name}-http"
-    connection = connection_of(stack)
+    connection = stack.connection()
     directory.mkdir(parents=True, exist_ok=True)
     results = directory / "http.jsonl"
-    command = [sys.executable, str(ROOT / "scripts" / "drill.py"), "run", name, "--stack", stack, "--no-up"]
+    command, variables = stack.command("drill", "run", name, "--no-up", "--report", str(directory))
     with tempfile.TemporaryDirectory() as private:
         env = environment(Path(private), connection, RATE_LIMIT="1000000")
         with service(env, directory / "service.log") as url, load(url, rate, results) as sending:
             print(f"the shop serves at {url}, {rate:g} requests per second; the drill begins", file=sys.stderr, flush=True)
-            code = run_drill([*command, "--report", str(directory)])
+            code = run_drill(command, variables)
             if sending.poll() is not None:
                 message = sending.stderr.read().decode() if sending.stderr else ""
                 raise Unreachable(f"the load ended early with {sending.returncode}: {message}")
@@ -189,7 +177,7 @@ def main(
     if as_json:
         print_json(as_data(found))
     else:
-        make_console().print(table(stack, name, found))
+        make_console().print(table(stack.name, name, found))
     return ExitCode(code) if code in list(ExitCode) else ExitCode.BROKEN
 
 

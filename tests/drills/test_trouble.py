@@ -200,7 +200,7 @@ def test_a_second_drill_is_refused_while_one_runs_also_from_another_machine(stac
         second = pool.submit(run_drill, stack, "crash-primary", tmp_path / "second")
         third = pool.submit(run_drill, other, "crash-primary", tmp_path / "third")
         second.result().failed(ExitCode.BUSY).says(
-            f"a drill runs on stack {stack.name} already", "crash-replica", f"process {first.pid}", "drill.py heal"
+            f"a drill runs on stack {stack.name} already", "crash-replica", f"process {first.pid}", "redis-topologies drill heal"
         )
         third.result().failed(ExitCode.BUSY).says("crash-replica")
         # On a busy machine, the drill cannot tell whether that was fast enough.
@@ -228,7 +228,9 @@ def test_what_a_killed_drill_left_is_put_back_by_heal_and_its_history_is_kept(
         process.wait(30)
     assert lock_name(stack.name) in drill_containers(stack)
     assert cut_off_still(stack), "the fault is gone, so there is nothing to heal"
-    run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says("If it is dead, run", "drill.py heal")
+    run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says(
+        "If it is dead, run", "redis-topologies drill heal"
+    )
     heal(stack).ok().says("rules in the network of", "removed", "keys of drills on")
     stack.wait_healthy(access, HEALTHY_SECONDS)
     assert drill_containers(stack) == []

@@ -81,7 +81,7 @@ def test_an_aborted_move_goes_back_and_nothing_new_begins_before_that(access: Ac
     ledger = fill(access, "aborted", KEYS)
     full = str(access.inventory.node(before[0]).shard)  # shard 3 may be empty by now, and nothing would move
     kill_in_the_middle(access, {full: 0.0})
-    stack.script("reshard").failed().says("reshard.py resume")
+    stack.script("reshard").failed().says("redis-topologies reshard resume")
     stack.script("reshard", "abort", "--back").ok().says("none is open")
     live = assert_whole(access)
     assert live.owners == before
