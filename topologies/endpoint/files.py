@@ -39,7 +39,6 @@ defaults
     option tcpka
     clitcpka-idle 60s
     srvtcpka-idle 60s
-    option abortonclose
 """
 
 
@@ -95,14 +94,8 @@ def _listener(listener: Listener, servers: list[_Server]) -> str:
 
 
 def _encrypted_watch(server: _Server) -> str:
-    """Sockets in Lua cannot verify a certificate, so they connect through HAProxy."""
-    return (
-        f"listen watch-{server.name}\n"
-        f"    bind {SOCKETS}/{server.name} mode 600\n"
-        "    retries 0\n"
-        f"    server {server.name} {server.address}:{server.port + 1} ssl verify required ca-file {CA_FILE}"
-        f" verifyhost {server.name}\n"
-    )
+    """`trust.lua` adds its server."""
+    return f"listen watch-{server.name}\n    bind {SOCKETS}/{server.name} mode 600\n    retries 0\n"
 
 
 def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:
@@ -116,6 +109,7 @@ def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:
             "name": server.name,
             "is_sentinel": server.is_sentinel,
             "is_declared": server.name in declared,
+            "tls_address": f"{server.address}:{server.port + 1}",
             "watched_at": encrypted + plain,
         }
 

@@ -5,6 +5,7 @@
 
 local folder = ...
 local routing = dofile(folder .. "/routing.lua")
+local trust = dofile(folder .. "/trust.lua")
 local Watch = dofile(folder .. "/watch.lua")
 
 local TICK_MS = 20
@@ -14,7 +15,7 @@ local ATTACH_SECONDS = 3 -- a new primary gets connections when it accepts write
 local READER_GRACE_SECONDS = 1 -- a replica that only changes its primary keeps its connections
 local INFO = { "INFO", "replication", "persistence" }
 
-local settings, settings_text, password, trusted
+local settings, settings_text, password
 local nodes, sentinels = {}, {} -- watches by address
 local route = { readers = {} } -- also the `primary` that keeps its connections, and the `writer` that gets new ones
 local waiting, turn, last_change = 0, 0, 0
@@ -27,26 +28,12 @@ local function read_file(path)
     return text ~= "" and text or nil
 end
 
-local function runtime_api(command)
-    local socket = core.tcp()
-    local reply = socket:connect(settings.runtime_api) and socket:send(command .. "\n") and socket:receive("*a")
-    socket:close()
-    return reply or ""
-end
-
 -- An update replaces the files one by one. What is missing or incomplete at that moment stays as it was.
 local function reload_settings()
     local text = read_file(folder .. "/settings.lua")
     local chunk = text and text ~= settings_text and load(text, "settings.lua", "t", {})
     if chunk then settings, settings_text = chunk() or settings, text end
     password = read_file(settings.password_file) or password
-end
-
-local function reload_trust()
-    local text = settings.ca_file and read_file(settings.ca_file)
-    if not text or text == trusted then return end
-    runtime_api("set ssl ca-file " .. settings.ca_file .. " <<\n" .. text:gsub("%s*\n%s*", "\n"):gsub("\n?$", "\n", 1))
-    if runtime_api("commit ssl ca-file " .. settings.ca_file):find("Success") then trusted = text end
 end
 
 local function is_declared(watch)
@@ -202,7 +189,7 @@ Watch.forever(function()
 end)
 
 Watch.forever(function()
-    reload_trust()
+    if settings.ca_file then trust.update(settings, read_file(settings.ca_file) or "") end
     core.sleep(RELOAD_SECONDS)
     reload_settings()
 end)
