@@ -1,6 +1,6 @@
 """Nodes that exist on the engine, compared with the plan: which join, which leave, which are temporary. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Network
 from typing import Any
@@ -51,6 +51,14 @@ def own_containers(plan: Plan, state: EngineState) -> tuple[FoundContainer, ...]
         for found in state.containers
         if stack_of(found.labels) == plan.stack and found.labels.get(f"{LABEL_PREFIX}.owner") == plan.owner
     )
+
+
+def renamed_nodes(plan: Plan, state: EngineState) -> Iterator[str]:
+    """Describe containers of nodes that were renamed by hand. An update would take each for a node that has to leave."""
+    for found in own_containers(plan, state):
+        node = found.labels.get(f"{LABEL_PREFIX}.node")
+        if node and found.name != (name := f"redis-{plan.stack}-{node}"):
+            yield f"{name} was renamed to {found.name}; `redis-topologies up --stack {plan.stack}` gives it its name back"
 
 
 def present_endpoints(plan: Plan, state: EngineState) -> dict[str, dict[str, Any]]:

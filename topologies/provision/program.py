@@ -36,7 +36,7 @@ from topologies.provision import parameter_trial
 from topologies.provision.address_allocation import allocate, with_planned
 from topologies.provision.conflicts import problems
 from topologies.provision.continuity import with_continuity
-from topologies.provision.existing_nodes import own_containers, present_endpoints, shape_change
+from topologies.provision.existing_nodes import own_containers, present_endpoints, renamed_nodes, shape_change
 from topologies.provision.node_places import Placement, missing_hosts, placement, present_places, running_places
 from topologies.provision.owner import lasting_owner
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
@@ -142,6 +142,7 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     states = _with_kept_data(spec, stack, states, engines, placed)
     addressing = allocate(spec, stack, *states, own=own, places=placed.places)
     plan = make_plan(spec, stack, addressing, instance.owner, inherited_labels(), instance.resource_prefix, placed.places)
+    _refuse(stack, tuple(renamed_nodes(plan, state)))
     if spec.tls.is_on:
         from topologies.security.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
 

@@ -44,6 +44,15 @@ TO_CONTAINERS: dict[str, Accident] = {
     "network-removed-while-running": accidents.disconnects_all_and_removes_the_network,
     "all-removed-but-the-data": accidents.removes_all_but_the_data,
 }
+UNDER_PLAIN_PULUMI = {
+    "primary-killed": True,
+    "primary-disconnected": True,
+    "primary-removed": False,
+    "primary-renamed": False,
+    "network-removed-while-stopped": False,
+    "all-removed-but-the-data": False,
+}
+"""Whether `pulumi up` alone heals it: it cannot create again what its state believes to exist."""
 TO_SERVERS: dict[str, Accident] = {
     "append-only-file-off": sends("primary", "CONFIG SET appendonly no"),
     "eviction-changed": sends("replica", "CONFIG SET maxmemory-policy allkeys-lru"),
@@ -105,6 +114,19 @@ class TestReplication:
         assert left <= {container.id for container in subject.containers()}, "a container was replaced, with its memory"
         assert subject.node("primary") == "node-1", "applications have the address of node-1"
 
+    @pytest.mark.parametrize("name", UNDER_PLAIN_PULUMI)
+    def test_plain_pulumi_heals_or_names_the_command_that_does(self, subject: Subject, name: str) -> None:
+        stack = subject.access.inventory.stack
+        with keeping_its_data(subject):
+            TO_CONTAINERS[name](subject)
+            update = subject.type(f"pulumi up --stack {stack} --yes --skip-preview --suppress-outputs")
+            print(update.text)
+            assert (update.code == 0) == UNDER_PLAIN_PULUMI[name], update.told()
+            if update.code:
+                update.failed().says(command := f"redis-topologies up --stack {stack}")
+                subject.type(command).ok()
+            assert subject.verdict()["reasons"] == []
+
     @pytest.mark.parametrize("name", TO_SERVERS)
     def test_servers(self, subject: Subject, name: str) -> None:
         with keeping_its_data(subject):
@@ -145,7 +167,7 @@ class TestCluster:
         with keeping_its_data(subject):
             subject.ask("primary", "CONFIG SET appendonly no")
             TO_CLUSTER["replica-reset"](subject)
-            subject.type(subject.status.replace("status.py", "repair.py")).ok().says("nothing is wrong any more")
+            subject.type(subject.status.replace(" status ", " repair ")).ok().says("nothing is wrong any more")
             assert subject.verdict()["reasons"] == []
 
 
