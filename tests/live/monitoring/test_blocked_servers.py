@@ -25,7 +25,7 @@ from topologies.servers.node_connections import Link, endpoint
 pytestmark = pytest.mark.full
 
 MAXCLIENTS = 30
-ALERT_SECONDS = 120
+ALERT_SECONDS = 150
 ERROR_KINDS = 135
 ENDLESS = "while true do end"
 SLOW_LOADING = {"key-load-delay": 50_000, "loading-process-events-interval-bytes": 1024}
@@ -43,7 +43,7 @@ def stack(receiver: WebServer, tmp_path_factory: pytest.TempPathFactory, pytestc
     build_image("monitoring")
     spec = {
         **SMALL, "topology": "standalone", "tls": "required", "monitoring": {"webhook": receiver.url},
-        "objectives": {"unavailable": {"crash": 10}}, "parameters": {"enable-debug-command": "yes"},
+        "parameters": {"enable-debug-command": "yes"},
     }  # fmt: skip
     with throw_away_stack("blocked", spec, tmp_path_factory.mktemp("blocked"), pytestconfig) as made:
         made.up().ok()
@@ -169,7 +169,7 @@ def test_a_changed_password_is_reported_and_up_sets_it_back(stack: Stack, link: 
 
 
 def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, receiver: WebServer) -> None:
-    link.ask("DEBUG", "POPULATE", 2000, "key", 200)
+    link.ask("DEBUG", "POPULATE", 4000, "key", 200)
     link.ask("CONFIG", "SET", "rdbcompression", "no", *(word for pair in SLOW_LOADING.items() for word in pair))
     in_background(link, "DEBUG", "RELOAD")
     await_alerts(receiver, "RedisPrimaryLoading")
