@@ -31,6 +31,7 @@ from topologies.monitoring.problems import with_monitoring
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
 from topologies.servers.node_connections import Fleet
+from topologies.spec.engine_versions import version_notes
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
@@ -160,6 +161,7 @@ def main(
         hints = host_hints(access.inventory, [node.name for node in first.answering])
         hints += tuple(use.describe(datetime.now(UTC)) for use in old_password_use(fleet, access.inventory))
         hints += _rotation_hints(stack, access.inventory)
+        hints += tuple(version_notes(access.inventory.engine.name, access.inventory.engine.version))
         if warning := authority_warning(access.inventory, datetime.now(UTC)):
             hints += (warning,)
         if watch:

@@ -67,9 +67,9 @@ def test_planned_operations_raise_no_alert(
 
         stack.up().ok()
         for name, operate in planned_operations(stack, topology).items():
-            began = time.monotonic()
+            started = time.monotonic()
             operate()
-            record_property(FIGURE, f"{topology}: {name} {time.monotonic() - began:.0f} s")
+            record_property(FIGURE, f"{topology}: {name} {time.monotonic() - started:.0f} s")
             assert not raised(), name
         # What an operation left behind would be reported only now.
         wait_until("the end of what is pending", pending, 2 * RESTART_SECONDS, 2)
