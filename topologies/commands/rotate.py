@@ -12,7 +12,6 @@ from topologies.rotation.progress import is_unfinished
 from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.rotation.schedule import What, what_is_due
 from topologies.spec.durations import seconds_of
-from topologies.spec.fields.rotation import RotationSettings
 
 
 def main(
@@ -41,7 +40,7 @@ def main(
         raise UsageError("--user goes with `passwords` only")
     console = make_console(stderr=True)
     access = stack.access()
-    settings = RotationSettings.model_validate(access.inventory.spec.get("rotation", {}))
+    settings = access.inventory.declared.rotation
     grace_seconds = seconds_of(settings.grace) if grace is None else grace
     observation = observe(access)
     wanted: Sequence[What] = [what] if what else [*what_is_due(access.inventory, settings, observation)]
