@@ -5,7 +5,8 @@ import re
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -13,7 +14,7 @@ from urllib.parse import urlsplit
 import docker
 import requests
 from docker.context import ContextAPI
-from docker.errors import DockerException, TLSParameterError
+from docker.errors import APIError, DockerException, TLSParameterError
 from docker.utils import kwargs_from_env
 
 from topologies.errors import Unreachable
@@ -104,6 +105,14 @@ class _Connection(docker.APIClient):
         own = {network["id"]: network for network in self._libpod("networks/json")}
         return [podman.as_docker_network(network, own.get(network["Id"], {})) for network in found]
 
+    def exec_inspect(self, exec_id: Any) -> Any:
+        try:
+            return super().exec_inspect(exec_id)
+        except APIError as error:
+            if podman.EXEC_FORGOTTEN not in str(error.explanation):
+                raise
+            return podman.KILLED_EXEC
+
     def _libpod(self, path: str) -> Any:
         api: Any = self
         return api._result(api._get(f"{self.base_url}/v4.0.0/libpod/{path}"), json=True)
@@ -159,6 +168,14 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
             f"no Docker engine answers at {address}; start it, or set DOCKER_HOST to one that runs "
             "(`docker context ls` shows yours)"
         ) from None
+
+
+@cache
+def is_podman(address: str) -> bool:
+    """Whether Podman answers at this address. An engine that does not answer is reported by whoever needs it."""
+    with suppress(Unreachable), closing(docker_client(address)) as client:
+        return isinstance(client.api, _Connection) and client.api.is_podman
+    return False
 
 
 def _refused_certificate(address: str, error: str) -> str:

@@ -10,6 +10,9 @@ from typing import Any
 HEADER = "Libpod-Api-Version"
 BRIDGE_NAME = "com.docker.network.bridge.name"
 IMPLIED_REGISTRIES = ("localhost/", "docker.io/library/", "docker.io/")
+EXEC_FORGOTTEN = "no exec session with ID"
+KILLED_EXEC = {"Running": False, "ExitCode": 137}
+"""Podman forgets a process whose container has ended. Docker remembers that it was killed."""
 
 
 def with_short_tags(image: dict[str, Any]) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """Makes a Pulumi resource of the description of a container."""
 
+import hashlib
 from collections.abc import Mapping
 
 import pulumi
@@ -13,7 +14,10 @@ from topologies.hosts.container import (
     ContainerDescription,
     HealthCheck,
 )
-from topologies.provision.docker_hosts import label_args
+from topologies.plan.nodes import LABEL_PREFIX
+from topologies.provision.docker_hosts import ignoring_on_podman, label_args
+
+MISREPORTED_BY_PODMAN = ("capabilities", "securityOpts", "tmpfs", "ulimits", "sysctls", "logOpts")
 
 
 def container_resource(
@@ -37,6 +41,11 @@ def container_resource(
             volume_name=named, host_path=path, container_path=target, read_only=not writable or None
         )
 
+    labels = dict(description.labels)
+    if (ignoring := ignoring_on_podman(opts, *MISREPORTED_BY_PODMAN)) is not opts:
+        # A real change of an ignored input must still replace the container, which then gets the new value.
+        ignored = repr((description.capabilities, description.tmpfs, description.ulimits, description.sysctls))
+        labels[f"{LABEL_PREFIX}.settings"] = hashlib.sha256(ignored.encode()).hexdigest()[:16]
     network = docker.ContainerNetworksAdvancedArgs(
         name=resolved(description.network), ipv4_address=description.address, aliases=list(description.aliases) or None
     )
@@ -48,7 +57,7 @@ def container_resource(
         entrypoints=list(description.command[:1]),
         command=list(description.command[1:]),
         envs=[f"{key}={value}" for key, value in description.environment.items()] or None,
-        labels=label_args(description.labels),
+        labels=label_args(labels),
         user=description.user,
         init=True,
         read_only=not description.writable_image,
@@ -77,7 +86,7 @@ def container_resource(
         healthcheck=_health_check(description.health) if description.health else None,
         must_run=True,
         wait=False,
-        opts=opts,
+        opts=ignoring,
     )
 
 

@@ -6,10 +6,17 @@ from dataclasses import dataclass
 import pulumi
 import pulumi_docker as docker
 
-from topologies.hosts.docker_client import SSH, address_of, is_local
+from topologies.hosts.docker_client import SSH, address_of, is_local, is_podman
 from topologies.hosts.ssh_forwarding import OPTIONS
 from topologies.plan.nodes import Plan
 from topologies.spec.host_names import LOCAL_HOST
+
+
+def ignoring_on_podman(opts: pulumi.ResourceOptions, *inputs: str) -> pulumi.ResourceOptions:
+    """Podman reports some inputs back in other words or not at all, and the provider would replace the resource each time."""
+    if opts.provider is not None or not is_podman(address_of()):
+        return opts
+    return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(ignore_changes=list(inputs)))
 
 
 def label_args(labels: Mapping[str, str]) -> list[docker.ContainerLabelArgs]:
@@ -102,5 +109,6 @@ def stack_network(plan: Plan, present: str, guard: pulumi.Resource, parent: pulu
         attachable=True if plan.spec.hosts else None,
         ipam_configs=[docker.NetworkIpamConfigArgs(subnet=plan.subnet, gateway=plan.gateway, ip_range=plan.automatic_addresses)],
         labels=[docker.NetworkLabelArgs(label=key, value=value) for key, value in sorted(plan.labels.items())],
-        opts=pulumi.ResourceOptions(parent=parent, provider=provider),
+        # `conflicts.py` refuses another subnet for running nodes.
+        opts=ignoring_on_podman(pulumi.ResourceOptions(parent=parent, provider=provider), "ipamConfigs", "ipamOptions"),
     )
