@@ -10,7 +10,6 @@ import contextlib
 import json
 import re
 import sys
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -18,10 +17,13 @@ from typing import Any
 
 import redis
 
+from topologies.hosts import owned_objects
+from topologies.hosts.container import DEFAULT_NETWORK, TEMPORARY, ContainerDescription, temporary_container
 from topologies.hosts.docker_client import docker_client
 from topologies.paths import COMMAND_LISTS, PARAMETER_LISTS
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.server_parameters import OWNED
+from topologies.waiting import retry
 
 REPOSITORY = "redis-topologies/node"
 IMPOSSIBLE = ("garbage()", "9223372036854775807", "0", "-2")
@@ -37,13 +39,14 @@ MOVING = ("replica-priority", "cluster-allow-replica-migration")
 def running(image: str) -> Iterator[Any]:
     """A server without configuration, removed afterwards."""
     server = "valkey-server" if "valkey" in image else "redis-server"
-    client = docker_client(LOCAL_HOST)
     command = [server, "--bind", "0.0.0.0", "--protected-mode", "no", "--save", ""]  # noqa: S104 - for this machine alone
-    container = client.containers.run(image, command, detach=True, name=f"record-parameters-{time.time_ns()}")
-    try:
+    labels = owned_objects.labels("record-parameters", "-")
+    description = ContainerDescription(
+        image=image, command=[*command, "--dir", TEMPORARY], labels=labels, network=DEFAULT_NETWORK
+    )
+    with temporary_container(docker_client(LOCAL_HOST), description) as container:
+        container.start()
         yield container
-    finally:
-        container.remove(force=True)
 
 
 def connect(container: Any) -> Any:
@@ -51,16 +54,8 @@ def connect(container: Any) -> Any:
     container.reload()
     address = next(iter(container.attrs["NetworkSettings"]["Networks"].values()))["IPAddress"]
     connection: Any = redis.Redis(address, decode_responses=True)
-    deadline = time.monotonic() + 10
-    while True:
-        try:
-            connection.ping()
-        except redis.ConnectionError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.05)
-        else:
-            return connection
+    retry("the server", connection.ping, 10, on=redis.ConnectionError)
+    return connection
 
 
 def answer(connection: Any, *pairs: str) -> str:
@@ -75,7 +70,7 @@ def answer(connection: Any, *pairs: str) -> str:
 def boot_answer(container: Any, server: str, name: str, value: str) -> str:
     """Why a second server does not start with this value; empty when it starts. It is stopped after some seconds."""
     command = ["timeout", str(BOOT_SECONDS), server, "--port", "0", "--save", "", f"--{name}", value]
-    _, output = container.exec_run(command, workdir="/tmp")  # noqa: S108 - inside the container
+    _, output = container.exec_run(command, workdir=TEMPORARY)
     text = output.decode(errors="replace")
     if "FATAL CONFIG FILE ERROR" not in text:
         return ""
