@@ -113,6 +113,15 @@ class _Connection(docker.APIClient):
                 raise
             return podman.KILLED_EXEC
 
+    def update_container(self, container: Any, *arguments: Any, **changes: Any) -> Any:
+        if self.is_podman and "restart_policy" not in changes:  # it would be reset (podman#29790)
+            changes["restart_policy"] = self.inspect_container(container)["HostConfig"]["RestartPolicy"]
+        return super().update_container(container, *arguments, **changes)
+
+    def remove_network(self, net_id: Any) -> None:
+        # Given an id, Podman removes even a network that containers use.
+        super().remove_network(self.inspect_network(net_id)["Name"] if self.is_podman else net_id)
+
     def _libpod(self, path: str) -> Any:
         api: Any = self
         return api._result(api._get(f"{self.base_url}/v4.0.0/libpod/{path}"), json=True)

@@ -4,6 +4,7 @@ import logging
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from typing import Any
 
 from docker.errors import DockerException
 
@@ -13,7 +14,7 @@ from topologies.hosts.node_containers import share_of
 from topologies.spec.host_names import LOCAL_HOST
 
 LOW_SHARES, NODE_SHARES = 128, 1024
-CHECK_SECONDS = 3.0
+CHECK_SECONDS = 2.0
 LEAST_CPU = 0.15
 """Of one CPU. A job that uses less is starving, or waits for something else; then a higher priority costs the nodes little."""
 
@@ -32,10 +33,13 @@ def raised_when_starving(container: str) -> Iterator[None]:
 
 
 def _watch(container: str, ended: threading.Event) -> None:
+    before: dict[str, Any] | None = None
     while not ended.wait(CHECK_SECONDS):
         try:
             with closing(docker_client(LOCAL_HOST)) as client:
-                used = share_of(client.api.stats(container, stream=False))
+                now = client.api.stats(container, stream=False, one_shot=True)
+                used = share_of({**now, "preread": before["read"], "precpu_stats": before["cpu_stats"]}) if before else None
+                before = now
                 if used is not None and used < LEAST_CPU and not ended.is_set():
                     client.api.update_container(container, cpu_shares=NODE_SHARES)
                     log.info("%s used %.0f %% of a CPU and gets the priority of a node", container, 100 * used)
