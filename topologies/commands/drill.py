@@ -20,7 +20,6 @@ from topologies.drills.judge.verdict import Verdict
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import Load, required_acks
 from topologies.drills.lock import drill_lock
-from topologies.drills.repetition import Progress
 from topologies.drills.report import journal as journals
 from topologies.drills.report.journal import Journal, worst_workload_results
 from topologies.drills.run_drills import DrillResult
@@ -31,6 +30,7 @@ from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.plan.outputs import with_primary
 from topologies.plural import plural
+from topologies.progress import Report
 from topologies.servers.application_client import primary_name
 from topologies.stack.inventory import Access
 
@@ -174,7 +174,7 @@ def new_seed() -> int:
     return random.SystemRandom().randrange(2**31)
 
 
-def progress_on(console: Console) -> Progress:
+def progress_on(console: Console) -> Report:
     return console.print
 
 

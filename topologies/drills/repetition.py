@@ -15,6 +15,7 @@ from topologies.drills.load.load_plan import SlotRanges
 from topologies.drills.load.processes import LoadProcesses
 from topologies.errors import ToolkitError
 from topologies.hosts.update_stack import update_stack
+from topologies.progress import Report
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
 from topologies.switchover import switchover
@@ -29,8 +30,6 @@ AFTER_TAKEOVER_SECONDS = 1.0
 POLL_SECONDS = 0.25
 PAUSE_PER_PROCESSOR_SECOND = 4
 """A look at a hundred nodes takes seconds of processor time from the clients, so a longer pause follows it."""
-
-Progress = Callable[[str], None]
 
 
 @dataclass
@@ -49,7 +48,7 @@ class RepetitionRun:
     recovery_seconds: float
     check_roles: bool
     """Whether to run another `pulumi up` at the end, which must keep all roles."""
-    report_progress: Progress
+    report_progress: Report
     note_phase: Callable[[str], None]
     """Shows the phase on the live page."""
     notes: list[str] = field(default_factory=list)
@@ -241,7 +240,7 @@ class RepetitionRun:
                 self.problems.append(f"{self.fault.name} could not be healed: {error}; run `{heal}`")
 
 
-def wait_until_steady(access: Access, seconds: float, report_progress: Progress, settle_seconds: float = 0.0) -> str | None:
+def wait_until_steady(access: Access, seconds: float, report_progress: Report, settle_seconds: float = 0.0) -> str | None:
     """Wait until the stack is healthy; returns what is still wrong after `seconds`, else None.
 
     It has to be healthy `settle_seconds` later, too: a failover may begin just after the fault that caused it has ended.

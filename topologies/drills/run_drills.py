@@ -7,12 +7,13 @@ from dataclasses import dataclass, replace
 
 from topologies.drills.definition import Drill
 from topologies.drills.lock import drill_lock
-from topologies.drills.repetition import STEADY_SECONDS, Progress
+from topologies.drills.repetition import STEADY_SECONDS
 from topologies.drills.report import html, journal, junit
 from topologies.drills.report.journal import Journal
 from topologies.drills.runner import DrillRequest, DrillRunner, create_folder
 from topologies.drills.twin import twin_of
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
+from topologies.progress import Report
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
 
@@ -47,14 +48,14 @@ class DrillResult:
         return self.journal.interrupted if self.journal is not None else self.refusal is None
 
 
-def run_drill(access: Access, request: DrillRequest, report_progress: Progress) -> Journal:
+def run_drill(access: Access, request: DrillRequest, report_progress: Report) -> Journal:
     """Run a drill and write its report. Raises ToolkitError if it is refused, before anything is broken."""
     with drill_lock(access, request.drill.name):
         return run_unlocked(access, request, report_progress)
 
 
 def run_all(
-    access: Access, requests: Sequence[DrillRequest], report_progress: Progress, finished: Callable[[DrillResult], None]
+    access: Access, requests: Sequence[DrillRequest], report_progress: Report, finished: Callable[[DrillResult], None]
 ) -> ExitCode:
     """Run drills one after the other and report each to `finished`; returns the worst exit code.
 
@@ -81,7 +82,7 @@ def worst_exit_code(codes: Iterable[ExitCode]) -> ExitCode:
     return max(codes, key=lambda code: ranks.get(code, refusal), default=ExitCode.UNKNOWN)
 
 
-def _result_of(access: Access, request: DrillRequest, report_progress: Progress) -> DrillResult:
+def _result_of(access: Access, request: DrillRequest, report_progress: Report) -> DrillResult:
     try:
         return DrillResult(request, journal=run_unlocked(access, request, report_progress))
     except ToolkitError as error:
@@ -90,7 +91,7 @@ def _result_of(access: Access, request: DrillRequest, report_progress: Progress)
         return DrillResult(request)
 
 
-def run_unlocked(access: Access, request: DrillRequest, report_progress: Progress) -> Journal:
+def run_unlocked(access: Access, request: DrillRequest, report_progress: Report) -> Journal:
     """Run a drill, again while the machine stalls too much to measure anything, and write the report of the last run.
 
     The caller holds the locks, or nobody else knows the stack.
@@ -116,7 +117,7 @@ def _current_access(access: Access, drill: Drill) -> Access:
 
 
 @contextlib.contextmanager
-def _stack_for(access: Access, request: DrillRequest, report_progress: Progress) -> Iterator[tuple[Access, DrillRequest]]:
+def _stack_for(access: Access, request: DrillRequest, report_progress: Report) -> Iterator[tuple[Access, DrillRequest]]:
     """The user's stack; or a twin of it for a drill that needs test disks."""
     if not request.drill.needs_test_disks:
         yield access, request

@@ -27,7 +27,7 @@ from topologies.drills.judge.objectives import objectives_of, policy_of
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import Load, adapt_load
 from topologies.drills.load.processes import LoadProcesses, LoadRequest, start_load
-from topologies.drills.repetition import RECOVERY_SECONDS, STEADY_SECONDS, Progress, RepetitionRun, wait_until_steady
+from topologies.drills.repetition import RECOVERY_SECONDS, STEADY_SECONDS, RepetitionRun, wait_until_steady
 from topologies.drills.report.journal import Circumstances, CommandResult, DrillSummary, Journal, write_up
 from topologies.drills.user_command import UserCommand
 from topologies.drills.workloads.registry import why_unsupported
@@ -36,6 +36,7 @@ from topologies.health.drift import settings_drift
 from topologies.health.hosts import majority_warnings
 from topologies.health.observation import Observation, observe
 from topologies.monitoring.operations import noted
+from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.spec.failover_time import failover_bound
 from topologies.stack.inventory import Access, Inventory, NodeEntry
@@ -95,7 +96,7 @@ def create_folder(directory: Path) -> None:
 class DrillRunner:
     """One drill on one stack."""
 
-    def __init__(self, access: Access, request: DrillRequest, report_progress: Progress) -> None:
+    def __init__(self, access: Access, request: DrillRequest, report_progress: Report) -> None:
         inventory = access.inventory
         drill = request.drill.on_topology(inventory.topology)
         if needs_takeover(drill, inventory):
