@@ -183,10 +183,10 @@ class ActiveFaults:
         """Let returning primaries follow the node that has replaced them."""
         inventory = self._access.inventory
         name = watched_primary(observation, inventory) if inventory.sentinels else self._roles.primaries.get(1)
-        if name is None or name in returning:
+        if name is None:
             return
         commands = (("REPLICAOF", inventory.node(name).address, inventory.node(name).port), ("CONFIG", "REWRITE"))
-        stale = [Action(other, commands, None) for other in returning if observation.of(other).is_primary]
+        stale = [Action(other, commands, None) for other in returning - {name} if observation.of(other).is_primary]
         with Fleet(self._access) as fleet:
             for refusal in act(fleet, stale, self._access.credentials):
                 log.warning("%s", refusal)
