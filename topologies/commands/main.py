@@ -134,7 +134,8 @@ def overview(
 ) -> None:
     """Redis topologies on Docker: created, operated, and proven by failure drills.
 
-    In the folder of a Pulumi program that declares a topology, commands work on that; --project names another folder.
+    Begin with `init NAME`, then `up NAME.yaml`. In the folder of a Pulumi program that declares a topology, commands work on
+    that; --project names another folder.
     """
 
 
