@@ -37,6 +37,7 @@ nav:
       - Your own Pulumi program: guide/integrate.md
   - Use it:
       - Connect an application: guide/connecting.md
+      - One URL through failovers: guide/endpoint.md
       - Test your application: guide/testing.md
       - Move in from a running Redis: guide/migrate.md
       - Caching: guide/caching.md
