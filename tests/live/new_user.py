@@ -1,0 +1,71 @@
+"""A new user: not root, with an empty home, an empty folder and the installed package, who follows the tutorial."""
+
+import os
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
+from tests.live.harness import ROOT, engine, fresh_name
+from tests.live.programs import Program, remove_components
+
+NOBODY = {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o077}
+SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
+WITHOUT_TIME_LIMITS = """
+cluster: {node_timeout_seconds: 2}
+objectives: {unavailable: {crash: any}, lost: {crash: any}, others_unavailable: any, two_primaries: any, redundancy: any}
+"""
+"""Added to the tutorial's spec: other tests run at the same time."""
+
+
+def new_user(installation: Path, *requirements: str, python: str = "python3") -> Program:
+    """A shell of user nobody after `pip install`. Pulumi is in the user's cache, not on PATH; no backend or passphrase is set."""
+    home = installation / fresh_name("home")
+    for folder in ("work", "bin", ".pulumi", ".cache/redis-topologies/pulumi-0"):
+        (home / folder).mkdir(parents=True)
+    (home / ".pulumi" / "plugins").symlink_to(installation / "plugins")
+    (home / ".cache" / "redis-topologies" / "pulumi-0" / "bin").symlink_to(installation / "bin")
+    subprocess.run(["chown", "--recursive", "--no-dereference", "nobody", home], check=True)
+    env = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith(("PULUMI_", "XDG_", "PYTHON", "REDIS_TOPOLOGIES_CACHE"))
+    }
+    # Pulumi takes the home folder from the system's list of users, where nobody has none.
+    env |= {"HOME": str(home), "PULUMI_HOME": f"{home}/.pulumi", "PATH": f"{home}/bin:{SYSTEM_PATH}"}
+    user = Program(home / "work", "", env, NOBODY)
+    user.run(python, "-m", "venv", f"{home}/venv")
+    user.run(f"{home}/venv/bin/pip", "install", "--quiet", "--no-compile", *requirements)
+    (home / "bin" / "redis-topologies").symlink_to(home / "venv" / "bin" / "redis-topologies")  # as pipx does
+    return user
+
+
+def wheel_of(installation: Path) -> str:
+    (wheel,) = installation.glob("*.whl")
+    return str(wheel)
+
+
+def follow_tutorial(user: Program) -> None:
+    """Run the commands of docs/tutorial.md as they stand there, and check what it says about them."""
+    stack = fresh_name("shop")
+    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs" / "tutorial.md").read_text(), re.DOTALL | re.MULTILINE)
+    printed = {}
+    try:
+        for line in "".join(blocks).splitlines():
+            printed[line.partition(" ")[2]] = user.run(*shlex.split(line.replace("shop", stack)))
+            if " init " in line:
+                with (user.folder / f"{stack}.yaml").open("a") as spec:
+                    spec.write(WITHOUT_TIME_LIMITS)
+        assert engine().volumes.list(filters={"label": f"redis-topologies.stack={stack}"}) == []
+    finally:
+        remove_components(stack)
+
+    password, address = re.fullmatch(r"redis://app:(\w+)@(\S+)\n", printed["connection --url"]).groups()
+    progress = printed["up shop.yaml"]
+    assert "started node-3-2" in progress and "gets slots" in progress and address in progress, progress
+    assert not re.search(f"Gate|carrier|{password}", progress), progress
+    assert "met: " in printed["drill run crash-primary"]
+    assert re.search(r"node-\d-2 +primary", printed["status"]), printed["status"]
+    assert (printed["cli DEL greeting"], printed["cli GET greeting"]) == ("1\n", "hello\n")
+    log = Path(user.env["HOME"], ".local/state/redis-topologies/log/redis-topologies.log").read_text()
+    assert "pulumi up" in log and password not in log

@@ -1,0 +1,79 @@
+"""The wheel alone in an empty folder: the files and the program of docs/guide/integrate.md, as they stand there."""
+
+import json
+import os
+import re
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.live.harness import ROOT, build_image, engine
+from tests.live.programs import IMAGE, Program, own_backend, removed_at_the_end
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.live
+
+APPLICATION = f"""
+FROM {IMAGE}
+ENTRYPOINT ["sh", "-c", "redis-cli -c -u $REDIS_URL --no-auth-warning INCR visits; exec sleep infinity"]
+"""
+USERS: dict[str, dict[str, Any]] = {
+    "root": {},
+    "nobody": {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o022},
+}
+
+
+@pytest.fixture(scope="module")
+def guide() -> dict[str, str]:
+    """The first example of each language in the guide."""
+    found = re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs" / "guide" / "integrate.md").read_text(), re.DOTALL)
+    return dict(reversed(found))
+
+
+@pytest.fixture(scope="module")
+def application(guide: dict[str, str]) -> Iterator[None]:
+    """An application under the name of the guide's; it counts a visit in the Redis at REDIS_URL."""
+    build_image("redis-8.0")
+    (name,) = re.findall(r'image="(.*?)"', guide["python"])
+    subprocess.run(["docker", "build", "--quiet", "--tag", name, "-"], input=APPLICATION, text=True, check=True)
+    yield
+    engine().images.remove(name, force=True)
+
+
+@pytest.mark.usefixtures("application")
+@pytest.mark.parametrize("user", [pytest.param("root", marks=pytest.mark.full), "nobody"])
+def test_ten_lines_make_a_cluster_and_an_application_that_uses_it(installation: Path, guide: dict[str, str], user: str) -> None:
+    folder = installation / user
+    (folder / "shop").mkdir(parents=True)
+    (folder / "home" / ".pulumi").mkdir(parents=True)
+    (folder / "home" / ".pulumi" / "plugins").symlink_to(installation / "plugins")
+    (folder / "shop" / "Pulumi.yaml").write_text(guide["yaml"])
+    (folder / "shop" / "__main__.py").write_text(guide["python"])
+    env = own_backend(folder) | {"HOME": f"{folder}/home", "PULUMI_HOME": f"{folder}/home/.pulumi"}
+    env["PATH"] = f"{folder}/shop/.venv/bin:{installation}/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
+    if user != "root":
+        subprocess.run(["chown", "--recursive", "--no-dereference", user, folder], check=True)
+    program = Program(folder / "shop", f"t{os.getpid()}", env, USERS[user])
+    stack = f"shop-{program.stack}-cache"
+
+    assert len([line for line in guide["python"].splitlines() if line]) <= 10
+    program.run("python3", "-m", "venv", ".venv")
+    program.run("pip", "install", "--quiet", *map(str, installation.glob("*.whl")))
+    program.init()
+    with removed_at_the_end([program], stack):
+        program.up()
+        web = engine().containers.get("shop-web")
+        wait_until("a counted visit", lambda: "" if web.logs() == b"1\n" else web.logs().decode() or "no output", 20)
+        status = json.loads(program.run("redis-topologies", "status", "--json"))
+        assert (status["stack"], status["state"]) == (stack, "ok")
+
+        def volumes() -> list[str]:
+            return [volume.name for volume in engine().volumes.list(filters={"label": f"redis-topologies.stack={stack}"})]
+
+        program.run("redis-topologies", "down")
+        assert len(volumes()) == 6, "the data is kept"
+        program.run("redis-topologies", "down", "--data", "delete")
+        assert volumes() == []

@@ -1,0 +1,31 @@
+"""The tutorial works from a git URL, beside Celery, with the oldest packages that pyproject.toml allows; and on a new Python."""
+
+import shutil
+import subprocess
+import tomllib
+
+import pytest
+
+from tests.live.harness import ROOT
+from tests.live.new_user import follow_tutorial, new_user, wheel_of
+
+pytestmark = pytest.mark.full
+
+NEWEST_PYTHON = "python3.14"
+
+
+def test_from_a_git_url_with_the_lowest_versions_beside_celery(installation):
+    dependencies = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+    lowest = [dependency.partition(",")[0].replace(">=", "==") for dependency in dependencies]
+    assert all("==" in pin for pin in lowest), "every dependency needs a lower bound"
+    clone = installation / "clone"
+    subprocess.run(["git", "clone", "--quiet", "--depth=1", ROOT.as_uri(), clone], check=True)
+    subprocess.run(["chown", "--recursive", "nobody", clone], check=True)  # git refuses the repositories of others
+    follow_tutorial(new_user(installation, f"git+{clone.as_uri()}", "celery[redis]>=5.6", *lowest))
+
+
+@pytest.mark.may_skip
+def test_on_the_newest_python(installation):
+    if not (python := shutil.which(NEWEST_PYTHON)):
+        pytest.skip(f"{NEWEST_PYTHON} is not on PATH")
+    follow_tutorial(new_user(installation, wheel_of(installation), python=python))
