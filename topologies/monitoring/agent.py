@@ -11,7 +11,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from functools import partial
 from threading import Thread
 from typing import Any
@@ -87,7 +87,7 @@ class Agent:
             self._reload()
             return
         alertmanager = subprocess.Popen(programs.ALERTMANAGER, stderr=subprocess.PIPE, text=True, errors="replace")
-        Thread(target=self._read_log, args=(alertmanager.stderr,), daemon=True).start()
+        Thread(target=self._read_log, args=(alertmanager,), daemon=True).start()
         self._programs = {
             "alertmanager": alertmanager,
             "exporter": subprocess.Popen(programs.EXPORTER, text=True),
@@ -100,10 +100,13 @@ class Agent:
             retry("a reload", partial(fetch, address, "/-/reload", "POST"), START_SECONDS, on=ConnectionRefusedError)
         self._programs["prometheus"].send_signal(signal.SIGHUP)
 
-    def _read_log(self, lines: Iterable[str]) -> None:
-        for line in lines:
-            if shown := self._deliveries.read(line):
-                print(shown, file=sys.stderr, flush=True)
+    def _read_log(self, alertmanager: subprocess.Popen[str]) -> None:
+        try:
+            for line in alertmanager.stderr or ():
+                if shown := self._deliveries.read(line):
+                    print(shown, file=sys.stderr, flush=True)
+        finally:
+            alertmanager.terminate()  # without a reader it would block, and send nothing
 
     def stop(self) -> None:
         for program in self._programs.values():
