@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, project_of, stack_of
 from topologies.converge.return_to_shards import return_to_shards
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.errors import ExitCode, InvalidInput
@@ -27,20 +27,20 @@ from topologies.provision import host_changes
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
 from topologies.stack.lock import UPDATE
-from topologies.stack.stack import Stack
 
 app = new_app(help=__doc__)
 
 HostArgument = Annotated[str, typer.Argument(metavar="HOST", help="Its name in the spec.", show_default=False)]
 
 
-def _spec(stack: Stack) -> Spec:
-    """The valid spec of a stack with hosts. Raises InvalidInput."""
-    spec = stack.spec()
-    check_spec(spec, stack.name).raise_if_invalid(f"the spec of stack {stack}")
+def _declared(context: typer.Context, name: str | None) -> tuple[str, Spec]:
+    """The name and the valid spec of a stack with hosts, which need not be up. Raises InvalidInput."""
+    name = context.obj if name is None else name
+    stack, spec = project_of(context, name).declared(name)
+    check_spec(spec, stack).raise_if_invalid(f"the spec of stack {stack}")
     if not spec.hosts:
         raise InvalidInput(f"stack {stack} has no hosts in its spec, so all its nodes are on one Docker engine")
-    return spec
+    return stack, spec
 
 
 @app.callback()
@@ -52,8 +52,7 @@ def main(context: typer.Context, stack: NameOption = None) -> None:
 @app.command()
 def check(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
     """Show what each host lacks, and what helps. Ends with 10 when something is missing."""
-    found = stack_of(context, stack)
-    stack, spec = found.name, _spec(found)
+    stack, spec = _declared(context, stack)
     facts = read_hosts(spec.hosts, image_of(spec))
     provide_on_hosts([spec.hosts[one.name].docker for one in facts if one.problem is None], CLIENT_IMAGE)
     facts = with_network(facts, spec.hosts, stack)
@@ -76,7 +75,7 @@ def check(context: typer.Context, stack: NameOption = None, as_json: JsonOption 
 def join(context: typer.Context, stack: NameOption = None) -> None:
     """Make the hosts managers of one swarm, whose overlay network connects the nodes. Existing members stay as they are."""
     console = make_console()
-    join_hosts(_spec(stack_of(context, stack)).hosts, console.print)
+    join_hosts(_declared(context, stack)[1].hosts, console.print)
     console.print("all hosts are in one swarm", style="green")
 
 

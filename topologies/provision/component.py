@@ -18,7 +18,7 @@ from topologies.provision.topology import Topology
 from topologies.spec.arguments import ClusterTopologyArgs, ReplicationTopologyArgs, SentinelTopologyArgs, StandaloneTopologyArgs
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
-from topologies.stack.program_project import overrides_key, parse_overrides
+from topologies.stack.program_project import overrides_key, parse_overrides, tell_spec
 from topologies.stack.stack_config import PROJECT
 
 LONGEST_NAME = 40
@@ -40,6 +40,7 @@ class _Declared(Topology):
             data = {"topology": topology, **plain(name, fields)}
             overrides = parse_overrides(running_settings(PROJECT).get(overrides_key(self.stack)), self.stack)
             spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack, overrides)
+            tell_spec(self.stack, spec)
             if overrides:
                 pulumi.log.info(describe_overrides(self.stack, overrides))
             others = tuple(plan for stack, plan in _declared.items() if stack != self.stack)

@@ -1,16 +1,18 @@
 """Stacks that a user's own Pulumi program declares with the components."""
 
 import json
+import os
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
-from topologies.errors import InvalidInput, Unreachable, UsageError
+from topologies.errors import InvalidInput, ToolkitError, Unreachable, UsageError
 from topologies.paths import state_folder
 from topologies.pulumi_cli.backend import project_settings
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.pulumi_cli.pulumi_stack import UPDATE_SECONDS, PulumiStack
 from topologies.pulumi_cli.workspace import Workspace
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import spec_from_data
@@ -23,6 +25,8 @@ from topologies.stack.stack_config import PROJECT
 
 PULUMI_STACK_VARIABLE = "REDIS_TOPOLOGIES_PULUMI_STACK"
 OUTPUTS_VARIABLE = "REDIS_TOPOLOGIES_OUTPUTS"
+SPECS_VARIABLE = "REDIS_TOPOLOGIES_WRITE_SPECS"
+"""Tells the components of a running program to write their specs into this folder."""
 
 
 def overrides_key(stack: str) -> str:
@@ -37,6 +41,12 @@ def parse_overrides(text: str | None, stack: str) -> dict[str, str]:
             return found
     key = f"{PROJECT}:{overrides_key(stack)}"
     raise InvalidInput(f"the setting {key} is not what `up --set` writes; remove it: pulumi config rm {key}")
+
+
+def tell_spec(stack: str, spec: Spec) -> None:
+    """In a running program: answer `ProgramProject.declared`, without the secrets of `monitoring`."""
+    if folder := os.environ.get(SPECS_VARIABLE):
+        Path(folder, stack).write_text(spec.model_dump_json(exclude_defaults=True, exclude={"monitoring"}))
 
 
 class ProgramProject(Project):
@@ -70,6 +80,20 @@ class ProgramProject(Project):
 
     def stacks(self) -> list["ProgramStack"]:
         return [self.by_full_name(name) for name in sorted(self.outputs())]
+
+    def declared(self, name: str | None) -> tuple[str, Spec]:
+        """Ask the program, in a preview. That may fail afterwards: it does until new Docker hosts have joined."""
+        with TemporaryDirectory() as folder:
+            self.home.variables[SPECS_VARIABLE] = folder
+            try:
+                self.home.run("preview", "--json", seconds=UPDATE_SECONDS)
+            except ToolkitError:
+                if not any(Path(folder).iterdir()):
+                    raise
+            finally:
+                del self.home.variables[SPECS_VARIABLE]
+            specs = {file.name: json.loads(file.read_text()) for file in Path(folder).iterdir()}
+        return (name := choose(name, specs)), Spec.model_validate(specs[name])
 
     def by_full_name(self, name: str) -> "ProgramStack":
         """A stack of this program, whether it is up or not."""
@@ -129,7 +153,7 @@ class SavedOutputs(ProgramProject):
 
 
 class ProgramStack(Stack):
-    """Its spec is the one that it was last deployed with: only Pulumi can run the program."""
+    """Its spec is the one that it was last deployed with: see `ProgramProject.declared`."""
 
     project: ProgramProject
 

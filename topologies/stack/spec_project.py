@@ -89,6 +89,10 @@ class SpecProject(Project):
     def stacks(self) -> list["SpecStack"]:
         return [self.stack(name) for name in configured_stacks(self.root)]
 
+    def declared(self, name: str | None) -> tuple[str, Spec]:
+        stack = self.stack(name)
+        return stack.name, stack.spec()
+
     def stacks_in(self, folder: Path) -> list["SpecStack"]:
         """Those whose spec is in this folder or below it."""
         return [stack for stack in self.stacks() if stack.spec_file().is_relative_to(folder.resolve())]

@@ -36,6 +36,10 @@ class Project(ABC):
     def stacks(self) -> Sequence["Stack"]:
         """The stacks that have been brought up, sorted by name."""
 
+    @abstractmethod
+    def declared(self, name: str | None) -> tuple[str, Spec]:
+        """The full name and the present spec of a stack that need not be up."""
+
     @property
     @abstractmethod
     def variables(self) -> Mapping[str, str]:
