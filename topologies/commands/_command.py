@@ -16,12 +16,12 @@ from typing import Annotated, Any, NoReturn
 
 import typer
 
-from topologies.commands._docker_context import use_docker_context
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
 from topologies.errors import ExitCode, ToolkitError
+from topologies.hosts.docker_context import use_docker_context
 from topologies.paths import state_folder
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject

@@ -1,6 +1,7 @@
 """Replaces passwords, certificates or the certificate authority of a running stack, while applications go on."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Annotated
 
 import typer
@@ -57,7 +58,7 @@ def main(
         )
     begins: dict[What, Begin] = {
         "passwords": new_passwords(user or (), grace_seconds),
-        "certificates": new_certificates,
+        "certificates": partial(new_certificates, base=stack.project.folder),
         "ca": new_authority(grace_seconds),
     }
     try:

@@ -13,12 +13,12 @@ from urllib.parse import urlsplit
 
 import docker
 import requests
-from docker.context import ContextAPI
 from docker.errors import APIError, DockerException, TLSParameterError
 from docker.utils import kwargs_from_env
 
 from topologies.errors import Unreachable
 from topologies.hosts import podman
+from topologies.hosts.docker_context import context_address
 from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
 from topologies.spec.host_names import LOCAL_HOST
 
@@ -35,25 +35,14 @@ TIMEOUT_SECONDS = 120
 
 def address_of(host: str = LOCAL_HOST) -> str:
     """The address of a Docker host."""
-    return (os.environ.get("DOCKER_HOST") or _own_address()) if host == LOCAL_HOST else host
+    return (os.environ.get("DOCKER_HOST") or context_address() or DEFAULT_ADDRESS) if host == LOCAL_HOST else host
 
 
-def _own_address() -> str:
-    """The usual socket. Where that is missing, as with Docker Desktop or a rootless engine, that of the current context."""
-    if not Path(DEFAULT_ADDRESS.removeprefix("unix://")).exists():
-        with suppress(DockerException, OSError, ValueError):  # then the usual socket is reported as missing
-            if (context := ContextAPI.get_current_context()) and is_local(context.Host or ""):
-                return str(context.Host)
-    return DEFAULT_ADDRESS
+def use_no_certificates() -> None:
+    """For a stack on the engine of this environment: when that is a socket, Pulumi's provider must not use certificates for it.
 
-
-def use_own_engine() -> None:
-    """Point Pulumi's provider at the engine of this environment, for a stack without `hosts`.
-
-    The provider does not know the current context. For a socket it must not use certificates, which are for other stacks' hosts.
+    They are for the hosts of other stacks then.
     """
-    if address_of() != DEFAULT_ADDRESS:
-        os.environ["DOCKER_HOST"] = address_of()
     if is_local(address_of()):
         for name in ("DOCKER_CERT_PATH", "DOCKER_TLS_VERIFY"):
             os.environ.pop(name, None)

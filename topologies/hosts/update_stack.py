@@ -1,7 +1,7 @@
 """Runs `pulumi up` in the middle of another command, such as a rotation."""
 
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import clients_or_errors, use_own_engine
+from topologies.hosts.docker_client import clients_or_errors, use_no_certificates
 from topologies.stack.absent_hosts import excluded, leave_out, resources_on
 from topologies.stack.lock import UPDATE
 from topologies.stack.stack import Stack
@@ -15,7 +15,7 @@ def update_stack(stack: Stack, refresh: bool = False) -> str:
     """
     inventory, home = stack.access().inventory, stack.home
     if not (hosts := inventory.declared.hosts):
-        use_own_engine()
+        use_no_certificates()
     unused = {name: host for name, host in hosts.items() if name not in inventory.docker_hosts}
     silent = [name for name, client in clients_or_errors(unused).items() if isinstance(client, Unreachable)] if unused else []
     leave_out(home, silent)

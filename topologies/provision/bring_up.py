@@ -6,7 +6,7 @@ from pathlib import Path
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.hosts.docker_cli import require_no_other_context
-from topologies.hosts.docker_client import use_own_engine
+from topologies.hosts.docker_client import use_no_certificates
 from topologies.progress import Report
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import (
@@ -54,7 +54,7 @@ def bring_up(
             _report("nothing was changed")
             return ExitCode.INTERRUPTED
         if not spec.hosts:
-            use_own_engine()
+            use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
         _configure(stack, changes)
         state = recover(stack)

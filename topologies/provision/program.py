@@ -310,8 +310,8 @@ def _with_details(client: docker.DockerClient, state: EngineState, plan: Plan, c
     address = plan.host_address(state.docker_host)
     if plan.spec.network.publish and is_local(state.address) and not has_address(address):
         state = dataclasses.replace(state, missing_address=address)
-    servers = (*plan.nodes, *planned_endpoints(plan))
-    declared_ports = [port for server in servers for port in server.published.values() if port not in ALL_PORTS]
+    published = [*(node.published for node in plan.nodes), *(entry.published for entry in planned_endpoints(plan))]
+    declared_ports = [port for ports in published for port in ports.values() if port not in ALL_PORTS]
     if declared_ports and is_local(state.address):
         state = dataclasses.replace(state, busy_ports=state.busy_ports | listening(declared_ports))
     return with_existing_nodes(client, state, plan) if changing else state

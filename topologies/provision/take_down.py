@@ -17,7 +17,7 @@ from topologies.errors import ExitCode, InvalidInput, ToolkitError, Unreachable,
 from topologies.health.observation import Observation, look
 from topologies.health.shards import live_shards
 from topologies.hosts.docker_cli import require_no_other_context
-from topologies.hosts.docker_client import docker_client, is_without_engine, use_own_engine
+from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.migration.release import give_up, require_complete_source
@@ -63,7 +63,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
             state = recover(stack, keeps_data=data == "keep")
             engines = open_engines(stack, state)
             if not state.engines:
-                use_own_engine()
+                use_no_certificates()
             before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
             require_complete_source(stack.name)
             if data == "keep":

@@ -16,7 +16,6 @@ from topologies.rotation.progress import deadlines
 from topologies.security.ca_folder import CA_KEY, ca_folder
 from topologies.security.rotation_phases import Rotation, Rotations
 from topologies.servers.tls_handshake import PEM_END
-from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory, Login
 from topologies.stack.lock import ROTATION, UPDATE
 from topologies.stack.stack import Stack
@@ -52,9 +51,9 @@ def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
     return begin
 
 
-def new_certificates(rotations: Rotations, inventory: Inventory) -> Rotations:
+def new_certificates(rotations: Rotations, inventory: Inventory, base: Path = Path()) -> Rotations:
     """Another certificate for each node, from the same authority. Raises UsageError when the toolkit does not issue them."""
-    folder = _require_certificates(inventory)
+    folder = _require_certificates(inventory, base)
     if folder and not (folder / CA_KEY).exists():
         raise UsageError(
             f"the certificates of stack {inventory.stack} were issued elsewhere; replace those in {folder}, then run `up`"
@@ -79,11 +78,11 @@ def new_authority(grace_seconds: float) -> Begin:
     return begin
 
 
-def _require_certificates(inventory: Inventory) -> Path | None:
-    """The folder of `tls.ca`, if any; raises UsageError without TLS."""
+def _require_certificates(inventory: Inventory, base: Path = Path()) -> Path | None:
+    """The folder of `tls.ca`, if any, relative to `base`; raises UsageError without TLS."""
     if not inventory.tls:
         raise UsageError(f"stack {inventory.stack} has no certificates; `tls: preferred` in its spec makes some")
-    return ca_folder(Spec.model_validate(inventory.spec))
+    return ca_folder(inventory.declared, base)
 
 
 def all_of(begins: Iterable[Begin]) -> Begin:

@@ -32,13 +32,15 @@ def test_hosts_are_joined_emptied_and_given_up(machines, tmp_path):
     command("hosts join")
     command("up --skip-preview")
     command("cli SET kept yes")
-    assert hosts_with_nodes() == {"a", "b"}
+    _, second = sorted(hosts_with_nodes())
 
-    command("hosts drain b")
-    assert hosts_with_nodes() == {"a", "c"}
-    command("hosts resume b")
+    command(f"hosts drain {second}")
+    assert hosts_with_nodes() == present - {second}
+    command(f"hosts resume {second}")
 
-    (lost,) = hosts_with_nodes() - {"a"}
+    nodes = json.loads(command("status --json"))["nodes"]
+    replica = next(node["name"] for node in nodes if node["role"] == "replica")
+    lost = next(host for host in present if any(name.endswith(replica) for name in machines.names(host, "container")))
     machines.tell("lose", str(sorted(HOSTS).index(lost) + 1))
     present.remove(lost)
     without = program.attempt("redis-topologies", "up", "--skip-preview")

@@ -43,7 +43,7 @@ def command(program, stack):
 
 
 def test_a_field_is_overridden_until_it_is_unset(command):
-    command("up --skip-preview --set parameter.hz=20").failed().says("did you mean")
+    command("up --skip-preview --set parameter.hz=20").failed().says("is not a field of a spec")
     command("up --skip-preview --set parameters.hz=20").ok().says("--unset parameters.hz")
     assert command("cli", "CONFIG", "GET", "hz").ok().output.split() == ["hz", "20"]
     command("up --skip-preview --unset parameters.hz").ok()

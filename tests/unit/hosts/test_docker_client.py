@@ -1,13 +1,10 @@
-import os
 import socketserver
 import threading
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from topologies.errors import Unreachable
-from topologies.hosts import docker_client as module
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.ssh_forwarding import ssh_command
 from topologies.spec.host_names import LOCAL_HOST
@@ -79,16 +76,3 @@ def test_an_engine_that_stops_answering_is_named(tmp_path: Path) -> None:
         with pytest.raises(Unreachable, match=f"{tmp_path}/engine stopped answering"):
             client.containers.list()
         server.shutdown()
-
-
-@pytest.mark.parametrize(
-    ("has_socket", "context", "is_followed"),
-    [(False, "unix:///run/user/1000/docker.sock", True), (True, "unix:///other.sock", False), (False, "ssh://production", False)],
-)
-def test_a_local_context_stands_in_for_a_missing_socket(monkeypatch, tmp_path, has_socket, context, is_followed):
-    usual = f"unix://{tmp_path if has_socket else tmp_path / 'missing'}"
-    monkeypatch.delenv("DOCKER_HOST")
-    monkeypatch.setattr(module, "DEFAULT_ADDRESS", usual)
-    monkeypatch.setattr(module.ContextAPI, "get_current_context", lambda: SimpleNamespace(Host=context))
-    module.use_own_engine()
-    assert module.address_of() == os.environ.get("DOCKER_HOST", usual) == (context if is_followed else usual)

@@ -3,6 +3,7 @@
 import ssl
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import ClassVar
 
 import redis
@@ -146,7 +147,7 @@ class RotateCertificates(Rotate):
     name: ClassVar[str] = "rotate-certificates"
 
     def _begin(self) -> Begin:
-        return new_certificates
+        return partial(new_certificates, base=self._stack.project.folder)
 
     def evidence(self) -> str:
         before = {node.name: node.certificate for node in self._before.inventory.nodes}

@@ -9,16 +9,18 @@ DEFAULT_SOCKET = Path("/var/run/docker.sock")
 
 
 def use_docker_context() -> None:
-    """Set DOCKER_HOST, the only setting that both Python's Docker package and Pulumi's provider follow.
-
-    An engine at the default socket comes first, so that `docker context use` cannot send a stack's next `up` to another machine.
-    """
-    if not os.environ.get("DOCKER_HOST") and not DEFAULT_SOCKET.exists() and (address := _context_address()):
+    """Set DOCKER_HOST, the only setting that both Python's Docker package and Pulumi's provider follow."""
+    if not os.environ.get("DOCKER_HOST") and (address := context_address()):
         os.environ["DOCKER_HOST"] = address
 
 
-def _context_address() -> str | None:
-    """The socket of the current context. None without one; connecting to the default socket then reports that."""
+def context_address() -> str | None:
+    """The socket of the current context; None without one.
+
+    An engine at the default socket comes first, so that `docker context use` cannot send a stack's next `up` to another machine.
+    """
+    if DEFAULT_SOCKET.exists():
+        return None
     folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker")
     try:
         name = os.environ.get("DOCKER_CONTEXT") or json.loads((folder / "config.json").read_bytes())["currentContext"]

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from topologies.commands import _docker_context
+from topologies.hosts import docker_context
 
 
 @pytest.mark.parametrize(
@@ -25,9 +25,9 @@ def test_which_engine_is_used(tmp_path, monkeypatch, address, given, has_default
         stored.mkdir(parents=True)
         (stored / "meta.json").write_text(json.dumps({"Endpoints": {"docker": {"Host": address}}}))
         (tmp_path / "config.json").write_text('{"currentContext": "colima"}')
-    monkeypatch.setattr(_docker_context, "DEFAULT_SOCKET", tmp_path if has_default else tmp_path / "missing")
+    monkeypatch.setattr(docker_context, "DEFAULT_SOCKET", tmp_path if has_default else tmp_path / "missing")
     monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
     monkeypatch.setenv("DOCKER_HOST", given)
     monkeypatch.delenv("DOCKER_CONTEXT", raising=False)
-    _docker_context.use_docker_context()
+    docker_context.use_docker_context()
     assert os.environ["DOCKER_HOST"] == expected
