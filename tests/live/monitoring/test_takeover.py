@@ -8,7 +8,8 @@ import pytest
 from tests.live.harness import build_image, engine, throw_away_stack
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, command, firing, missing_nodes, query
 from tests.live.receivers import WebServer, bridge_address, serving
-from tests.live.stack.test_release_upgrade import RELEASES, check_out, objects, old_up
+from tests.live.releases import check_out, up_with
+from tests.live.stack.test_release_upgrade import RELEASES, objects
 from tests.waiting import wait_until
 from topologies.monitoring import image
 
@@ -30,7 +31,7 @@ def test_stacks_measurements_and_receivers_of_an_earlier_release_stay(tmp_path: 
         serving(WebServer(bridge_address())) as receiver,
         throw_away_stack("old", {**spec, "monitoring": {"webhook": receiver.url}}, tmp_path, pytestconfig) as old,
     ):
-        old_up(release, old)
+        up_with(release, old)
         wait_until("its metrics", lambda: missing_nodes(old), SCRAPE_SECONDS, 1)
         measured, before = time.time(), objects(old.name)
         assert networking() == "host"
