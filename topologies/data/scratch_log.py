@@ -40,6 +40,8 @@ ADVICE = {
 UNWANTED = r"\. You can|: make a backup|, with args"
 """Where a line goes on with advice for the server's own folder, or with the user's data."""
 FAILED_COMMAND = re.compile(r"sending an error to its AOF-loading-client: '(.*)' after processing the command '(.*)'")
+SLOT_MARKS = ("cluster|setslot", "cluster|syncslots")
+"""Valkey writes them when slots move. They change no keys."""
 
 
 def explain_exit(container: Container, content: Content | None) -> InvalidInput | Unreachable:
@@ -70,12 +72,12 @@ def _is_routine(line: str) -> bool:
 def require_no_failed_commands(container: Container, content: Content) -> None:
     """Raises InvalidInput when a command of an append-only file has failed: the server goes on without it.
 
-    CLUSTER SYNCSLOTS fails because a scratch server is in no cluster. It only marks where an import of slots begins and ends.
+    Those in SLOT_MARKS fail because a scratch server is in no cluster.
     """
     for error, command in FAILED_COMMAND.findall(container.logs().decode(errors="replace")):
         if any(words in error for words in TOO_MANY_DATABASES):
             raise too_many_databases(content)
-        if command != "cluster|syncslots":
+        if command not in SLOT_MARKS:
             raise InvalidInput(
                 f"{name_of(content)} cannot be loaded completely: a command {command.upper()} in it fails with '{error}'. Unless "
                 f"it is damaged, {NEWER_ENGINE}"
