@@ -16,6 +16,7 @@ from tests.live.snapshots import DATA, HOUR_MS, LARGE, LIBRARY, NOW_MS, SMALL, c
 from topologies.data.digest import Digest, boundaries_from, compare
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import ScratchServer, scratch_server
+from topologies.data.server_digest import DigestReader
 from topologies.data.snapshot_digest import digest_scratch, digest_snapshot
 from topologies.errors import InvalidInput
 
@@ -347,7 +348,7 @@ def test_no_call_reads_much_at_once(one: ScratchServer) -> None:
     to = client(one)
     write(to, LARGE | {b"key %d" % number: (b"x" * 100, -1) for number in range(20_000)})
     to.config_resetstat()
-    assert digest(one).all.keys == 20_000 + len(LARGE)
+    assert one.ask_once(lambda session: DigestReader(session.ask, BOUNDARIES).read()).all.keys == 20_000 + len(LARGE)
     calls = to.info("commandstats")
     scripts = [calls[name]["calls"] for name in ("cmdstat_evalsha_ro", "cmdstat_eval_ro") if name in calls]
     assert sum(scripts) > 20_000 / 250  # 1 ms at the estimate of 5 us for a small key are 200; with a clock they are fewer
