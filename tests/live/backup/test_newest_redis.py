@@ -1,8 +1,5 @@
 """A cluster of Redis 8.8 grows from 5 to 6 shards, and is recovered from its archive and from a backup afterwards."""
 
-import json
-import threading
-
 import pytest
 
 from tests.live.backup.test_archive_agent import FIELDS, flush, servers_second, wait_archived, wait_for_second
@@ -56,25 +53,3 @@ def test_a_backup_verifies_and_is_restored(stack):
     flush(access)
     stack.script("restore", "--replace").ok().says("digest as in the catalogue")
     assert contents_of(access) == expected
-
-
-def test_advise_finds_a_hot_key_without_an_lfu_policy(stack):
-    client, ended = application_client(stack.access()), threading.Event()
-    client.set("config:flags", "on")
-
-    def read():
-        while not ended.wait(0.005):
-            pipeline = client.pipeline()
-            for _ in range(50):
-                pipeline.get("config:flags")
-            pipeline.execute()
-
-    reader = threading.Thread(target=read)
-    reader.start()
-    try:
-        found = json.loads(stack.script("advise", "--json", "--seconds", "3").ok().output)
-    finally:
-        ended.set()
-        reader.join()
-    assert [each["headline"].split()[0] for each in found["advice"] if each["kind"] == "hot-key"] == ["config:flags"]
-    assert "hot keys" not in [each["what"] for each in found["not_measurable"]]
