@@ -46,9 +46,10 @@ from topologies.migration.fitting_spec import fitting_spec, unfit
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
 from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
-from topologies.migration.source_flows import Report, Say, Status, now_ms
+from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_server import Login, LoginRefused
 from topologies.migration.target import stack_as_source
+from topologies.progress import Report
 from topologies.servers.connect import ForeignTls, foreign_encryption
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
@@ -331,7 +332,7 @@ def _read(file: Path) -> str:
 
 
 @contextmanager
-def progress_output() -> Iterator[tuple[Say, Report]]:
+def progress_output() -> Iterator[tuple[Report, Watch]]:
     """Prints phases, and how far the migration is: in a line that changes on a terminal, else every few seconds."""
     console = make_console(stderr=True)
     columns = (TextColumn("{task.description}"), TimeElapsedColumn())

@@ -18,13 +18,14 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.backup.restore.digest_check import not_compared
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.data.copy.copy_snapshots import CopyResult, Say
+from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.digest import compare
 from topologies.data.scratch_content import SnapshotFile, snapshot_file
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.errors import InvalidInput, UsageError
 from topologies.plural import plural
+from topologies.progress import Report
 from topologies.stack.inventory import Inventory, database_count
 
 SECONDS_BETWEEN_LINES = 5.0
@@ -57,8 +58,8 @@ def main(
         show(done, stack.name)
 
 
-def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Say) -> None:
-    """Say which RDB file of a data folder is not loaded; raises InvalidInput when it is newer than the rest, and different.
+def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Report) -> None:
+    """Report which RDB file of a data folder is not loaded; raises InvalidInput when it is newer than the rest, and different.
 
     After a clean shutdown it is newer and the same. It differs when the server had stopped writing append-only files.
     """
@@ -85,7 +86,7 @@ def name_of(snapshots: Sequence[SnapshotFile]) -> str:
 
 
 @contextmanager
-def telling() -> Iterator[tuple[Say, CopyProgress]]:
+def telling() -> Iterator[tuple[Report, CopyProgress]]:
     """Prints phases, and how many keys were copied: in a line that changes on a terminal, else every few seconds."""
     console = make_console(stderr=True)
     columns = (TextColumn("{task.description}"), TimeElapsedColumn())

@@ -26,10 +26,11 @@ from topologies.migration.relay import (
 )
 from topologies.migration.release import release_source
 from topologies.migration.source import Source
-from topologies.migration.source_flows import Flows, Report, Say, Status
+from topologies.migration.source_flows import Flows, Status, Watch
 from topologies.migration.source_server import SourceConnection
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import stack_as_source, stack_as_target
+from topologies.progress import Report
 from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
@@ -43,7 +44,12 @@ MOST_BEGINNINGS = 3
 
 
 def copy_source(
-    source: Source, access: Access, replace: bool = False, again: bool = False, say: Say = print, report: Report = lambda _: None
+    source: Source,
+    access: Access,
+    replace: bool = False,
+    again: bool = False,
+    say: Report = print,
+    report: Watch = lambda _: None,
 ) -> tuple[Status, Compared]:
     """Copy a source into a stack, pass on its changes, and compare both. Call `cut_over` afterwards.
 
@@ -78,7 +84,7 @@ def copy_source(
 
 
 @contextmanager
-def resumed(record: Record, access: Access, say: Say, report: Report) -> Iterator[Flows]:
+def resumed(record: Record, access: Access, say: Report, report: Watch) -> Iterator[Flows]:
     """The flows that `copy_source` has brought in sync. Raises CheckFailed when they cannot go on."""
     again = f"copy everything again with `redis-topologies migrate run --to {access.inventory.stack}`"
     flows = _left(record.source, access, say, report)
@@ -112,7 +118,7 @@ def foresee_stack_problems(source: Source, access: Access) -> Iterator[str]:
         yield str(error)
 
 
-def _require_movable(source: Source, access: Access, say: Say) -> None:
+def _require_movable(source: Source, access: Access, say: Report) -> None:
     """Everything that can be checked before the source is read. `plan` foresees the same (obstacles.py)."""
     _require_other_servers(source, access, _present_targets(access, say))
     require_same_time(source, stack_as_source(access))
@@ -144,7 +150,7 @@ def has_taken_over(record: Record, stack: str) -> str:
     )
 
 
-def _begin(source: Source, access: Access, replace: bool, again: bool, say: Say, report: Report) -> Flows:
+def _begin(source: Source, access: Access, replace: bool, again: bool, say: Report, report: Watch) -> Flows:
     """Open the flows that an earlier run has left, or new ones."""
     if not again and (flows := _left(source, access, say, report)):
         try:
@@ -182,7 +188,7 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Say,
     return flows
 
 
-def require_limits(access: Access, say: Say, coming_bytes: int = 0) -> None:
+def require_limits(access: Access, say: Report, coming_bytes: int = 0) -> None:
     """Raises CheckFailed when a copy takes more memory than its servers have once they are open: the source may have grown.
 
     `coming_bytes` is what all of them will hold together when they have caught up.
@@ -204,7 +210,7 @@ def require_limits(access: Access, say: Say, coming_bytes: int = 0) -> None:
             )
 
 
-def _present_targets(access: Access, say: Say) -> TargetShards:
+def _present_targets(access: Access, say: Report) -> TargetShards:
     """The primaries of the stack; waits while a failover lasts."""
     wait, said = Wait("the primaries of the stack", FAILOVER_SECONDS, POLL_SECONDS), False
     while True:
@@ -218,7 +224,7 @@ def _present_targets(access: Access, say: Say) -> TargetShards:
                 raise
 
 
-def _connect(source: Source, access: Access, say: Say, report: Report) -> tuple[list[Relay], Mirror | None]:
+def _connect(source: Source, access: Access, say: Report, report: Watch) -> tuple[list[Relay], Mirror | None]:
     """Relays that have the data of the source, through a mirror where it accepts no replica."""
     stack, engine = access.inventory.stack, relay_engine(source, access.inventory.engine)
     forget_everything(stack)
@@ -239,7 +245,7 @@ def _connect(source: Source, access: Access, say: Say, report: Report) -> tuple[
     return connect(mirror.source, is_mirrored=True), mirror
 
 
-def _left(source: Source, access: Access, say: Say, report: Report) -> Flows | None:
+def _left(source: Source, access: Access, say: Report, report: Watch) -> Flows | None:
     """What an earlier run from the same servers has left, if all of it still runs and nobody else has written to the stack."""
     stack = access.inventory.stack
     record, relays = read_record(stack), find_relays(stack, TO_STACK)
@@ -262,7 +268,7 @@ def _is_from(record: Record, source: Source) -> bool:
     return {*record.source.primaries} == {*source.primaries}
 
 
-def _await_copies(relays: Sequence[Relay], report: Report) -> None:
+def _await_copies(relays: Sequence[Relay], report: Watch) -> None:
     for relay in relays:
         relay.await_copy(lambda received, expected: report(Status("receiving the data of the source", received, expected)))
 

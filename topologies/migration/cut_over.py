@@ -24,9 +24,10 @@ from topologies.migration.relay import FROM_STACK, MIRROR, TO_STACK, forget_ever
 from topologies.migration.release import open_source, present_source, writable_source
 from topologies.migration.return_risk import find_return_risk, require_same_data
 from topologies.migration.source import Source, no_return_to
-from topologies.migration.source_flows import Flows, Report, Say, Status, now_ms, remove_checkpoints
+from topologies.migration.source_flows import Flows, Status, Watch, now_ms, remove_checkpoints
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
+from topologies.progress import Report
 from topologies.servers.closed_for_restore import CHECK, is_for_migration
 from topologies.stack.inventory import Access
 from topologies.stack.lock import MIGRATION
@@ -73,7 +74,7 @@ class Turn:
     undo: Callable[[], None]
 
 
-def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Switch | None:
+def cut_over(access: Access, are_stopped: bool, say: Report, report: Watch) -> Switch | None:
     """Open the stack instead of the source. Until the source refuses writes, every failure leaves it as it was.
 
     `are_stopped`: the applications do not write any more, so the source, which may be unable to, need not refuse anything.
@@ -129,7 +130,7 @@ def cut_over(access: Access, are_stopped: bool, say: Say, report: Report) -> Swi
         return result
 
 
-def go_back(access: Access, discard: bool, say: Say, report: Report) -> Switch | None:
+def go_back(access: Access, discard: bool, say: Report, report: Watch) -> Switch | None:
     """Copy the data of the stack back to the source, and let applications write there again. The stack is closed then.
 
     Returns None when an earlier run had moved the writes already, and only the source had to be opened. Raises HoldsData when
@@ -190,7 +191,7 @@ def _refuse_again(stack: str, record: Record, old: SourceWrites) -> Record:
     return record
 
 
-def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool, say: Say, report: Report) -> Switch:
+def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool, say: Report, report: Watch) -> Switch:
     stack = access.inventory.stack
     containers, nodes = Containers(access.inventory), access.inventory.data_nodes
     closed_for = f"{CHECK}{record.source.name}"  # nobody gives the data of the stack up before the source is open
@@ -280,7 +281,7 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
     )
 
 
-def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say: Say) -> Switch:
+def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say: Report) -> Switch:
     """Compare everything, let writes wait, bring the last changes, compare those, and let writes pass on the other side."""
 
     def present_offsets() -> Sequence[int]:

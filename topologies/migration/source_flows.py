@@ -24,6 +24,7 @@ from topologies.migration.source_check import SourceCheck
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
+from topologies.progress import Report
 from topologies.servers.replies import data_memory_bytes
 from topologies.waiting import Wait
 
@@ -56,14 +57,13 @@ class Status:
     stale: int = 0
 
 
-Report = Callable[[Status], None]
-Say = Callable[[str], None]
+Watch = Callable[[Status], None]
 
 
 class Flows:
     """The flows from all relays into a target that applications do not use meanwhile."""
 
-    def __init__(self, relays: Sequence[Relay], target: Target, say: Say, report: Report, mirror: Mirror | None = None) -> None:
+    def __init__(self, relays: Sequence[Relay], target: Target, say: Report, report: Watch, mirror: Mirror | None = None) -> None:
         self.target, self.mirror = target, mirror
         self.flows = [Flow(relay, target, len(relays) == 1) for relay in relays]
         self._say, self._report = say, report

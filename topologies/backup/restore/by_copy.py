@@ -11,7 +11,7 @@ from topologies.backup.restore.extract import extracted
 from topologies.backup.restore.prepare_nodes import close_for_backup, start_nodes
 from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
-from topologies.data.copy.copy_snapshots import CopyResult, Say, copy_into_stack, ignore
+from topologies.data.copy.copy_snapshots import CopyResult, copy_into_stack, ignore
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.scratch_content import Content
 from topologies.hosts.node_containers import Containers
@@ -35,7 +35,7 @@ def restore_by_copy(
 
 
 def copy_into_closed_stack(
-    access: Access, contents: Sequence[Content], replace: bool, name: str, say: Say = ignore, watch: CopyProgress = ignore,
+    access: Access, contents: Sequence[Content], replace: bool, name: str, say: Report = ignore, watch: CopyProgress = ignore,
     within_up: bool = False,
 ) -> CopyResult:  # fmt: skip
     """Copy `contents` into a stack while applications are locked out; `name` tells them apart from what else is restored.

@@ -37,6 +37,7 @@ from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
 from topologies.health.observation import observe
+from topologies.progress import Report
 from topologies.servers.capacity import Capacity, read_capacity
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import databases_with_keys
@@ -57,7 +58,6 @@ return step[1]
 
 S = TypeVar("S")
 T = TypeVar("T")
-Say = Callable[[str], None]
 
 
 def ignore(*_: object) -> None:
@@ -99,7 +99,7 @@ def copy_into_stack(
     replace: bool,
     resume: bool = False,
     watch: CopyProgress = ignore,
-    say: Say = ignore,
+    say: Report = ignore,
     begin: Callable[[Callable[[], None]], None] = lambda last_look: last_look(),
 ) -> CopyResult:
     """Make the stack hold exactly what the snapshots hold together. Applications must be locked out meanwhile.
@@ -160,7 +160,7 @@ def _require_equal(access: Access, comparison: Comparison) -> None:
 # ---- the snapshots ----------------------------------------------------------------------------------------------------------
 
 
-def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: Say) -> list[LoadedSnapshot]:
+def _load(stack: ExitStack, access: Access, snapshots: Sequence[Content], say: Report) -> list[LoadedSnapshot]:
     """Load all snapshots and read their digests; scratch servers that a killed run has left are used again."""
     inventory = access.inventory
 
@@ -297,7 +297,7 @@ def _ask_targets(access: Access, shards: TargetShards, question: Callable[[Targe
         disconnect(targets)
 
 
-def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Say) -> CopyPosition:
+def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Report) -> CopyPosition:
     """Copy the keys of one snapshot; after a failover of a target, go on with its new primary."""
     wait = Wait("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
 
