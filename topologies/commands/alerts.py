@@ -1,10 +1,4 @@
-"""The alerts of a stack that has `monitoring` in its spec.
-
-usage: redis-topologies alerts list --stack S
-       redis-topologies alerts test --stack S
-       redis-topologies alerts silence 2h --stack S [--alert NAME]
-       redis-topologies alerts silence off --stack S
-"""
+"""The alerts of a stack that has `monitoring` in its spec."""
 
 from datetime import UTC, datetime
 from typing import Annotated, Any
