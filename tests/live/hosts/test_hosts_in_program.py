@@ -39,7 +39,7 @@ def test_hosts_are_joined_emptied_and_given_up(machines, tmp_path):
     command(f"hosts resume {second}")
 
     nodes = json.loads(command("status --json"))["nodes"]
-    replica = next(node["name"] for node in nodes if node["role"] == "replica")
+    replica = next(node["node"] for node in nodes if node["role"] == "replica")
     lost = next(host for host in present if any(name.endswith(replica) for name in machines.names(host, "container")))
     machines.tell("lose", str(sorted(HOSTS).index(lost) + 1))
     present.remove(lost)
