@@ -1,0 +1,57 @@
+"""The endpoint of a replication with TLS, through the changes of a stack's life. Each test goes on from the one before."""
+
+import pytest
+
+from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of, undisturbed_subscriber
+from tests.live.harness import throw_away_stack
+
+pytestmark = pytest.mark.full
+
+SPEC = {"topology": "replication", "replicas": 1, "tls": "required"}
+
+
+@pytest.fixture(scope="module")
+def stack(tmp_path_factory, pytestconfig):
+    with throw_away_stack("endpoint", SPEC, tmp_path_factory.mktemp("changes"), pytestconfig) as made:
+        made.up().ok()
+        yield made
+
+
+def test_one_line_adds_an_endpoint_and_replaces_no_node(stack):
+    before = {container.id for container in stack.containers() if container.status == "running"}
+    stack.write_spec({**SPEC, "endpoint": {}})
+    stack.up().ok()
+    assert before < {container.id for container in stack.containers()}
+    stack.script("verify").ok()
+
+
+def test_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
+    access, url = stack.access(), stack.script("connection", "--url").ok().output
+    with Writers(stack) as writers:
+        writers.go_on()
+        stack.script("switchover").ok()
+        writers.go_on()
+        assert node_of(client_of(stack), access) == "node-2"
+        stack.container("node-2").restart()
+        writers.go_on()
+    print(f"longest pause {writers.longest_pause:.3f} s, errors {dict(writers.errors)}")
+    assert primary_of(access) == "node-1"
+    assert set(writers.errors) <= {"ConnectionError"}
+    assert not writers.lost()
+    assert stack.script("connection", "--url").ok().output == url
+
+
+def test_scaling_and_adding_sentinels_close_no_connection(stack):
+    with undisturbed_subscriber(stack):
+        stack.write_spec({**SPEC, "endpoint": {}, "topology": "sentinel", "replicas": 2})
+        stack.up().ok()
+    access = stack.access()
+    assert {node_of(client_of(stack, "read_url"), access) for _ in range(2)} == {"node-2", "node-3"}
+
+
+def test_the_endpoint_follows_the_sentinels_that_were_added(stack):
+    old = stack.container(primary_of(stack.access()))
+    old.kill()
+    assert client_of(stack).set("after-the-crash", 1)
+    old.start()
+    stack.wait_healthy(stack.access(), SECONDS)
