@@ -87,7 +87,7 @@ def _bundled(name: str, image: str, facts: ImageFacts) -> str:
     """`json` is rejson.so in one image and libjson.so in another."""
     matching = [path for path in facts.modules if _stem(path).endswith(_stem(name))]
     if len(matching) != 1:
-        has = f"use {listed(map(_stem, facts.modules))}" if facts.modules else "the official images of Redis 8 have some"
+        has = f"use {listed(map(_stem, facts.modules))}" if facts.modules else "use an official image of Redis 8"
         raise InvalidInput(
             f"engine.modules names {name}, which is {'more than one' if matching else 'no'} module of the image {image}; {has}, "
             "or give the path of a module in the image"

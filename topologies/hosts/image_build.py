@@ -106,7 +106,7 @@ def _fetch_libraries(folder: Path, names: Sequence[str], machine: str) -> None:
 
 def _fetch_server(folder: Path, server: Release, platform: str) -> None:
     command = [
-        find_micromamba() or "micromamba", "create", "--yes", "--quiet", f"--prefix={folder / 'conda'}", "--always-copy",
+        find_micromamba() or "micromamba", "create", "--yes", f"--prefix={folder / 'conda'}", "--always-copy",
         "--relocate-prefix=/opt/conda", f"--platform={platform}", "--override-channels", "--channel=conda-forge",
         f"{server.name}-server={server.version}",
     ]  # fmt: skip

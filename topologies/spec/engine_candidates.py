@@ -1,10 +1,11 @@
 """The versions and images that a new stack gets, best first. `hosts/engine_choice.py` takes the first that can be had."""
 
 import os
+import re
 from collections.abc import Iterator
 
 from topologies.errors import InvalidInput
-from topologies.spec.engine_versions import TESTED, Release, release, version_notes
+from topologies.spec.engine_versions import OLDEST_VERSIONS, TESTED, Release, release, version_key, version_notes
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.stack import Spec
 
@@ -41,18 +42,25 @@ def candidate_releases(engine: EngineSpec) -> tuple[Release, ...]:
 
 def as_new_stack(spec: Spec) -> Spec:
     """The spec with the first candidate, for showing a plan without asking Docker."""
-    if spec.engine.image:
-        return spec
-    server = candidate_releases(spec.engine)[0]
-    return spec.model_copy(update={"engine": spec.engine.with_fields(version=server.version, image=candidate_images(server)[0])})
+    server = _expected_release(spec.engine)
+    engine = spec.engine.with_fields(version=server.version, image=spec.engine.image or candidate_images(server)[0])
+    return spec.model_copy(update={"engine": engine})
+
+
+def _expected_release(engine: EngineSpec) -> Release:
+    """A tag is good enough for a plan that is only shown. `up` asks the image."""
+    tagged = re.search(r":([1-9]\d?\.\d{1,2})(?![\d/])[^/]*$", engine.image or "")
+    is_plausible = tagged and version_key(tagged[1]) >= version_key(OLDEST_VERSIONS[engine.name])
+    return (
+        release(engine.name, tagged[1]) if tagged and is_plausible and engine.is_version_open else candidate_releases(engine)[0]
+    )
 
 
 def planning_notes(engine: EngineSpec) -> Iterator[str]:
     """What a plan that was made without Docker cannot know, and what is to say about its version."""
+    server = _expected_release(engine)
     if engine.image and engine.is_version_open:
-        yield f"`up` reads the version from the image {engine.image}; this plan assumes {engine.version}"
-        return
-    server = candidate_releases(engine)[0]
-    if engine.is_version_open:
+        yield f"`up` reads the version from the image {engine.image}; this plan assumes {server.version}"
+    elif engine.is_version_open:
         yield f"a new stack gets {server} if this machine can pull or build it; an existing stack keeps its version and image"
     yield from version_notes(server.name, server.version)

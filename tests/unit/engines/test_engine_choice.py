@@ -1,5 +1,7 @@
 """Which version, image and modules a stack gets, by its spec, its past and what the machine can get."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from topologies.errors import InvalidInput, Unreachable
@@ -7,8 +9,10 @@ from topologies.hosts import engine_choice, node_images
 from topologies.hosts.engine_choice import FormerEngine, former_engine, with_engine
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
 from topologies.hosts.image_facts import ImageFacts, parse_facts
+from topologies.provision import stack_images
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
+from topologies.stack.kept import CONVERGENCE_TYPE
 
 BUILT = "redis-topologies/node:"
 JSON, SEARCH = (f"/usr/local/lib/redis/modules/{name}.so" for name in ("rejson", "redisearch"))
@@ -195,3 +199,15 @@ def test_a_stale_volume_does_not_upgrade_running_nodes(monkeypatch):
     running = FoundContainer("redis-shop-node-1", LABELS, "", frozenset(), running=True)
     files = [OLD, {"identity": "engine=redis\nversion=8.8.0\n"}]
     assert past_of(monkeypatch, files, containers=[running]).release.version == "8.0"
+
+
+def test_a_stack_that_only_the_state_knows_is_not_new(monkeypatch):
+    def convergence(stack, spec):
+        inventory = {"stack": stack, "engine": {"name": "redis", "version": "", "image": f"{BUILT}x"}, "spec": spec}
+        return {"type": CONVERGENCE_TYPE, "outputs": {"inventory": inventory}}
+
+    resources = [convergence("old", {}), convergence("shop", {"engine": {"version": "7.0"}})]
+    home = SimpleNamespace(is_callable=True, export=lambda: {"deployment": {"resources": resources}})
+    monkeypatch.setattr(stack_images, "running_home", lambda: home)
+    found = [stack_images._deployed_engine(stack) for stack in ("shop", "old", "new")]
+    assert found == [former("7.0", f"{BUILT}x"), former("8.0", f"{BUILT}x"), None]

@@ -6,10 +6,10 @@ import tarfile
 from unittest.mock import MagicMock
 
 import pytest
-from docker.errors import ImageNotFound
+from docker.errors import APIError, ImageNotFound
 
 from topologies.errors import Unreachable
-from topologies.hosts import image_build
+from topologies.hosts import image_build, images
 from topologies.hosts.debian_root import base_packages, without_logins
 from topologies.hosts.image_recipes import AGENT_LIBRARIES, HELPERS, recipe_of
 from topologies.hosts.images import provide_image
@@ -39,9 +39,9 @@ Package: other
 """
 
 
-def engine(*images):
+def engine(*present):
     def inspect(name):
-        if name not in images:
+        if name not in present:
             raise ImageNotFound(name)
         return {"Id": name}
 
@@ -105,3 +105,54 @@ def test_the_server_owns_the_data_folder_and_nothing_else_changes():
     file.seek(0)
     with tarfile.open(fileobj=file) as archive:
         assert [(entry.name, entry.uid) for entry in archive] == [("config", 0), ("data", 999), ("usr/data", 0)]
+
+
+class Host:
+    """An engine without a registry. `images` are layers by name; ids differ from host to host, as between image stores."""
+
+    def __init__(self, images, architecture="amd64"):
+        self.images, self.architecture, self.api, self.loaded = images, architecture, self, 0
+
+    def version(self):
+        return {"Arch": self.architecture}
+
+    def inspect_image(self, name):
+        if name not in self.images:
+            raise ImageNotFound(name)
+        return {"Id": id(self), "RootFS": {"Layers": self.images[name]}}
+
+    def get_image(self, name):
+        return {name: self.images[name]}
+
+    def load_image(self, saved):
+        self.images |= saved
+        self.loaded += 1
+        return []
+
+    def pull(self, *_, **__):
+        raise APIError("no registry")
+
+
+def provide(monkeypatch, image, **hosts):
+    monkeypatch.setattr(images, "docker_client", hosts.get)
+    images.provide_on_hosts([name for name in hosts if name != "local"], image, [].append)
+
+
+def test_a_built_image_is_copied_only_to_hosts_with_another_build(monkeypatch):
+    same, other, empty = Host({CLIENT_IMAGE: ["new"]}), Host({CLIENT_IMAGE: ["old"]}), Host({})
+    provide(monkeypatch, CLIENT_IMAGE, local=Host({CLIENT_IMAGE: ["new"]}), a=same, b=other, c=empty)
+    assert (same.loaded, other.images, empty.images) == (0, same.images, same.images)
+
+
+def test_a_machine_without_the_image_takes_that_of_the_hosts_and_builds_no_other(monkeypatch):
+    empty = Host({})
+    provide(monkeypatch, CLIENT_IMAGE, local=Host({}), a=empty, b=Host({CLIENT_IMAGE: ["running"]}))
+    assert empty.images == {CLIENT_IMAGE: ["running"]}
+
+
+def test_a_host_that_cannot_pull_gets_a_copy_of_its_own_architecture(monkeypatch):
+    empty, local = Host({}), Host({"redis:8.8": ["arm"]}, "arm64")
+    with pytest.raises(Unreachable, match=r"^a: the image redis:8\.8 cannot be pulled"):
+        provide(monkeypatch, "redis:8.8", local=local, a=empty)
+    provide(monkeypatch, "redis:8.8", local=local, a=empty, b=Host({"redis:8.8": ["amd"]}))
+    assert empty.images == {"redis:8.8": ["amd"]}

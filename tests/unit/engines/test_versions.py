@@ -134,3 +134,13 @@ def test_what_no_server_of_the_spec_knows_is_refused(text, sentence):
 )
 def test_modules_as_people_type_them(text, modules):
     assert engine(f"{{modules: {text}}}").modules == modules
+
+
+@pytest.mark.parametrize(
+    ("image", "version"),
+    [("redis:8.10-alpine", "8.10"), ("host:5000/redis:7.4.7", "7.4"), ("mine:1.2", "8.8"), ("redis:8", "8.8")],
+)
+def test_a_plan_guesses_the_version_of_an_image_and_says_so(image, version):
+    spec = load(f"engine: {{image: '{image}'}}").spec
+    assert as_new_stack(spec).engine.version == version
+    assert next(planning_notes(spec.engine)).endswith(f"this plan assumes {version}")
