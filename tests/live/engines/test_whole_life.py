@@ -8,13 +8,15 @@ import pytest
 
 from tests.drills.drilling import journal_of, run_drill
 from tests.live.contents import contents, fill_all_types
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, build_image, throw_away_stack
 from tests.live.ledger import wait_until_durable
 from tests.live.migrating import migrate
 from tests.live.official_layout import MODULE, official_image
+from tests.live.other_engine import other_engine
 from tests.live.plain_source import plain_source
 from tests.smoke.checks import HANG_SECONDS, assert_verified
 from tests.waiting import wait_until
+from toolchain.images import images_of
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import node_client
 from topologies.spec.engine_versions import TESTED, reads_data_of, release
@@ -106,6 +108,8 @@ def live_on(stack: Stack, server, folder: Path) -> None:
     assert release(engine.name, engine.version) == server
     assert_verified(stack)
     scale_and_recover(stack)
+    if not stack.access().inventory.replicas:
+        change(stack, replicas="1")
     move_in(stack, server)
     drill = run_drill(stack, "crash-primary", folder / "drill", "--no-up", "--rate", "50", "--clients", "2")
     assert journal_of(drill.ok(), folder / "drill").result == "met"
@@ -120,12 +124,16 @@ def test_the_whole_life(server, tmp_path, pytestconfig):
         live_on(stack, server, tmp_path)
 
 
-def test_the_whole_life_in_the_official_layout_with_a_module(tmp_path, pytestconfig):
-    """It runs on the engine that DOCKER_HOST names."""
+def test_the_whole_life_on_docker_28_in_the_official_layout_with_a_module(tmp_path, pytestconfig):
+    """With the containerd image store, and from a registry. To be short, it gets its replicas only for the last steps."""
+    needed = ("redis-8.0", "redis-8.8", "client")
+    for name in needed:
+        build_image(name)
     with (
+        other_engine("containerd", [image for name in needed for image in images_of(name)]),
         official_image(tmp_path / "old", "8.0", has_module=True) as old,
         official_image(tmp_path / "new", "8.8", has_module=True) as new,
-        throw_away_stack("official", {**SPEC, "engine": {"image": old}}, tmp_path, pytestconfig) as stack,
+        throw_away_stack("official", {**SPEC, "replicas": 0, "engine": {"image": old}}, tmp_path, pytestconfig) as stack,
     ):
         stack.up().ok()
         assert stack.access().inventory.engine.modules == (MODULE,)
