@@ -9,6 +9,7 @@ import pulumi
 import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
+from topologies.hosts.container import IMAGE_VOLUME
 from topologies.plan.config_files import CONFIG, files_on_host, shared_files
 from topologies.plan.nodes import Plan
 from topologies.providers import FilesProvider
@@ -62,9 +63,10 @@ def _carrier(
         start=False,
         must_run=False,
         network_mode="none",
+        tmpfs={IMAGE_VOLUME: "size=1m"},  # instead of an anonymous volume; no reason to replace a carrier without it
         labels=label_args(plan.carrier_labels),
         volumes=[docker.ContainerVolumeArgs(volume_name=host.config.name, container_path=CONFIG)],
-        opts=pulumi.ResourceOptions(parent=parent, provider=host.provider, delete_before_replace=True),
+        opts=pulumi.ResourceOptions(parent=parent, provider=host.provider, delete_before_replace=True, ignore_changes=["tmpfs"]),
     )
 
 
