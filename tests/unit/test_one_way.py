@@ -1,0 +1,27 @@
+"""What the product does in one place only stays there."""
+
+import re
+
+import pytest
+
+from topologies.paths import PACKAGE
+
+RULES = {
+    "create containers from a ContainerDescription": (
+        r"\.containers\.(run|create)\(|\.create_container(_from_config)?\(|docker\.Container\(|\"run\", \"--rm\"",
+        {
+            "hosts/container.py",
+            "provision/container_resource.py",
+            "hosts/node_containers.py",  # a temporary replica is a copy of a node's container
+            "provision/config_volume.py",  # the carrier never starts
+        },
+    ),
+    "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"progress.py"}),
+}
+
+
+@pytest.mark.parametrize("rule", RULES)
+def test_no_other_module_does_it_by_itself(rule):
+    pattern, allowed = RULES[rule]
+    found = {path.relative_to(PACKAGE).as_posix() for path in PACKAGE.rglob("*.py") if re.search(pattern, path.read_text())}
+    assert found == allowed, rule
