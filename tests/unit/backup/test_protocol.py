@@ -67,11 +67,11 @@ def test_a_prepared_job_is_not_continued_when_the_caller_fails(job, monkeypatch)
         raise CheckFailed("a node does not stop")
 
     job(protocol.Prepared(), protocol.Done(None))
-    ended, end = [], run_job._end
-    monkeypatch.setattr(run_job, "_end", lambda process: (end(process), ended.append(process.stderr.read())))
+    sent = []
+    monkeypatch.setattr(run_job, "_send", lambda process, line, send=run_job._send: (sent.append(line), send(process, line)))
     with pytest.raises(CheckFailed, match="does not stop"):
         run_job.run_job(BACKUPS, EXCHANGE, on_prepared=fail)
-    assert b"EOFError" in ended[0]
+    assert len(sent) == 1, "only the request"
 
 
 def test_the_error_of_a_job_keeps_its_exit_code(job):

@@ -209,12 +209,12 @@ def _messages(process: "subprocess.Popen[bytes]") -> Iterator[Message]:
 
 
 def _end(process: "subprocess.Popen[bytes]") -> None:
-    """Close the job's input, which ends it, and wait until its container is gone."""
-    for pipe in filter(None, (process.stdin, process.stdout)):
-        with contextlib.suppress(OSError):
-            pipe.close()
+    """Close the job's input, which ends it, and wait until its container is gone.
+
+    Its output is read to the end: on a closed pipe, `docker run` would exit before the container is removed.
+    """
     try:
-        process.wait(20)
+        process.communicate(timeout=20)
     except subprocess.TimeoutExpired:
         process.kill()
         process.wait()
