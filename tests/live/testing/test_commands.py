@@ -71,7 +71,7 @@ def test_a_drill_shows_the_result_of_the_users_command_beside_the_ledger(applica
     assert verdict == "true" or (result.code, summary["result"]) == (10, "missed")
     assert summary["figures"]["acknowledged"]["most"] > 0
     assert "redis://app:***@" in (report / "command.log").read_text()
-    assert "&lt;b&gt;" in (report / "report.html").read_text()
+    assert ("&lt;b&gt;" if verdict == "true" else "redis.exceptions.") in (report / "report.html").read_text()
     assert not [file.name for file in report.iterdir() if password in file.read_text()]
 
 
