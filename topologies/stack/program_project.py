@@ -174,10 +174,9 @@ class ProgramStack(Stack):
 
     def spec(self, changes: Changes | None = None) -> Spec:
         overrides = {path: value for path, value in (changes or {}).items() if value is not None}
-        deployed = self.access().inventory.declared
-        if not overrides:
-            return deployed
-        return spec_from_data(deployed.model_dump(mode="json", exclude_defaults=True), f"stack {self}", self.name, overrides)
+        # An inventory has every default, also of sections that a spec of its topology must not name.
+        deployed = self.access().inventory.declared.model_dump(mode="json", exclude_defaults=True)
+        return spec_from_data(deployed, f"stack {self}", self.name, overrides) if overrides else Spec.model_validate(deployed)
 
     def overrides(self) -> dict[str, str]:
         return parse_overrides(self.home.setting(f"{PROJECT}:{overrides_key(self.name)}"), self.name)

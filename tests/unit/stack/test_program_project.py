@@ -7,8 +7,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.observations import inventory_of
 from tests.unit.pulumi_cli.test_processes import write_lock
 from topologies.errors import Busy, Unreachable
+from topologies.spec.checks import check
 from topologies.stack import program_state
 from topologies.stack.lock import RESTORE
 from topologies.stack.program_project import ProgramProject, SavedOutputs
@@ -107,3 +109,12 @@ def test_the_state_is_read_once_and_again_under_a_lock(program: Path) -> None:
     with stack.locks.hold(RESTORE):
         stack.outputs()
     assert (program / "calls").read_text().count("stack export") == 2
+
+
+@pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
+def test_the_deployed_spec_is_as_valid_as_the_declared_one(program: Path, topology: str) -> None:
+    outputs = {"inventory": inventory_of(topology, monitoring={}, tls="required").model_dump(mode="json"), "credentials": {}}
+    (program / "outputs.json").write_text(json.dumps(outputs))
+    stack = SavedOutputs(program / "outputs.json").stack(None)
+    assert check(stack.spec(), stack.name).problems == ()
+    assert stack.spec({"parameters.hz": "20"}).monitoring == stack.spec().monitoring is not None
