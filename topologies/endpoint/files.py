@@ -30,7 +30,9 @@ global
 
 defaults
     mode tcp
-    timeout connect 2s
+    # One lost SYN is sent again in this time.
+    timeout connect 1500ms
+    retries 0
     # The longest that HAProxy allows: subscribers and blocking commands are silent. Keepalives find peers that are gone.
     timeout client 24d
     timeout server 24d
@@ -89,13 +91,14 @@ def _listener(listener: Listener, servers: list[_Server]) -> str:
         "    tcp-request inspect-delay 24d\n"
         f"    tcp-request content lua.{listener.purpose}\n"
         "    tcp-request content reject unless { var(txn.node) -m found }\n"
+        "    tcp-response content lua.connected\n"
         "    use-server %[var(txn.node)] if TRUE\n"
     ) + "".join(f"    server {node.name} {node.address}:{node.port + listener.tls} weight 0\n" for node in nodes)
 
 
 def _encrypted_watch(server: _Server) -> str:
     """`trust.lua` adds its server."""
-    return f"listen watch-{server.name}\n    bind {SOCKETS}/{server.name} mode 600\n    retries 0\n"
+    return f"listen watch-{server.name}\n    bind {SOCKETS}/{server.name} mode 600\n"
 
 
 def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:

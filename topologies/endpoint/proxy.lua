@@ -13,12 +13,14 @@ local POLL_SECONDS = 0.25 -- while there is a primary; else every tick
 local RELOAD_SECONDS = 1
 local ATTACH_SECONDS = 3 -- a new primary gets connections when it accepts writes, or after this time
 local READER_GRACE_SECONDS = 1 -- a replica that only changes its primary keeps its connections
+local CONNECT_SECONDS = 1.6 -- `timeout connect`, and a margin
 local INFO = { "INFO", "replication", "persistence" }
 
 local settings, settings_text, password
 local nodes, sentinels = {}, {} -- watches by address
-local route = { readers = {} } -- also the `primary` that keeps its connections, and the `writer` that gets new ones
-local waiting, turn, last_change = 0, 0, 0
+local route = { readers = {} } -- also the `primary`, which keeps its connections; the `writer`, which gets new ones; `leaving`
+local waiting, turn, last_change, routed = 0, 0, 0, 0
+local connecting = {} -- connections that were routed and have not reached their node yet, by number
 
 local function read_file(path)
     local file = io.open(path)
@@ -77,9 +79,26 @@ local function choose_writer(primary, now)
     return (is_ready or now - route.candidate_since > ATTACH_SECONDS) and primary or nil
 end
 
-local function disconnect(node, backend)
-    for _, server in ipairs(node.servers[backend]) do
+-- Returns whether the node has no connections left. HAProxy 3.0 never closes the client's side of a session that is shut down
+-- while it connects to its server, so this has to wait for those.
+local function disconnect(node, purpose)
+    for _, attempt in pairs(connecting) do
+        if attempt.node == node and attempt.purpose == purpose then return false end
+    end
+    for _, server in ipairs(node.servers[purpose]) do
         if server:get_cur_sess() > 0 then server:shut_sess() end
+    end
+    return true
+end
+
+local function close_connections(now)
+    for number, attempt in pairs(connecting) do
+        if now - attempt.since > CONNECT_SECONDS then connecting[number] = nil end -- it has failed
+    end
+    route.leaving = nil
+    for _, node in pairs(nodes) do
+        if node ~= route.primary and not disconnect(node, "write") then route.leaving = node end
+        if now - node.last_readable > READER_GRACE_SECONDS then disconnect(node, "read") end
     end
 end
 
@@ -93,10 +112,7 @@ local function update()
     end
     if primary then primary.last_readable = now end
     route.primary, route.writer, route.readers = primary, choose_writer(primary, now), readers
-    for _, node in pairs(nodes) do
-        if node ~= primary then disconnect(node, "write") end
-        if now - node.last_readable > READER_GRACE_SECONDS then disconnect(node, "read") end
-    end
+    close_connections(now)
     local state = route.writer and "writes go to " .. primary.name or "writes wait: " .. (decision.reason or primary.name .. " is not ready")
     if state ~= route.state then core.Info(state) end
     route.state = state
@@ -104,9 +120,8 @@ end
 
 -- A switchover demotes the former primary only when no endpoint names it any more (handover.py).
 local function announce_route()
-    for _, node in pairs(nodes) do
-        node:tell("endpoint:" .. (route.primary and route.primary.name or "-"))
-    end
+    local connected = route.leaving or route.primary
+    for _, node in pairs(nodes) do node:tell("endpoint:" .. (connected and connected.name or "-")) end
 end
 
 local function poll()
@@ -166,12 +181,17 @@ local function register_route(name, choose)
             core.msleep(5 + waiting // 20) -- thousands of waiting connections must leave time to find the primary
             node = choose()
         end
-        if node then txn:set_var("txn.node", node.name) end
+        if not node then return end
+        routed = routed + 1
+        connecting[routed] = { node = node, purpose = name, since = Watch.now() }
+        txn:set_var("txn.number", routed)
+        txn:set_var("txn.node", node.name)
     end)
 end
 
 register_route("write", function() return route.writer end)
 register_route("read", next_reader)
+core.register_action("connected", { "tcp-res" }, function(txn) connecting[txn:get_var("txn.number")] = nil end)
 
 core.register_init(function()
     reload_settings()
@@ -180,7 +200,7 @@ end)
 
 local next_poll = 0
 Watch.forever(function()
-    if not route.writer or Watch.now() >= next_poll then
+    if route.leaving or not route.writer or Watch.now() >= next_poll then
         next_poll, waiting = Watch.now() + POLL_SECONDS, 0
         update()
         poll()

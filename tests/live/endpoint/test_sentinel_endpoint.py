@@ -56,11 +56,15 @@ def test_a_switchover_loses_nothing_and_nobody_is_told_readonly(stack, access):
     assert not writers.lost()
 
 
-def test_a_new_connection_waits_for_the_successor_of_a_killed_primary(stack, access):
+def test_after_a_crash_new_connections_wait_for_the_successor(stack, access):
     old = stack.container(primary_of(access))
-    old.kill()
     try:
-        assert client_of(stack).set("after-the-crash", 1)
+        with Writers(stack) as writers:
+            writers.go_on()
+            old.kill()
+            writers.go_on()
+        assert set(writers.errors) == {"ConnectionError"}, "those that reconnect before the endpoint notices must not hang"
+        assert writers.errors.total() < 100, "without waiting, each writer would fail hundreds of times a second"
     finally:
         old.start()
 
