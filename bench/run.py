@@ -18,7 +18,18 @@ from typing import Annotated
 import typer
 from rich.table import Table
 
-from bench import backups, drill_overhead, encryption, migrating, provisioning, resharding, rolling_change, sandboxes, throughput
+from bench import (
+    backups,
+    drill_overhead,
+    encryption,
+    endpoint,
+    migrating,
+    provisioning,
+    resharding,
+    rolling_change,
+    sandboxes,
+    throughput,
+)
 from bench.comparison import Comparison
 from topologies.commands._command import make_console, run
 from topologies.errors import ExitCode, UsageError
@@ -34,6 +45,8 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "tls": encryption.compare,
     "migrate": migrating.compare,
     "sandbox": sandboxes.compare,
+    "endpoint": endpoint.compare,
+    "after-switchover": endpoint.compare_after_switchover,
     "throughput": throughput.compare,
     "fields": throughput.compare_fields,
 }
