@@ -22,7 +22,7 @@ FROM redis-topologies/node:redis-{version}
 USER root
 COPY modules /usr/local/lib/redis/modules
 RUN set -eu; \\
-    for program in /usr/bin/redis-*; do [ ! -e "$program" ] || mv "$program" /usr/local/bin/; done; \\
+    find /usr/bin -name 'redis-*' -exec mv -t /usr/local/bin {{}} +; \\
     for program in ps pgrep pkill top free uptime vmstat ss ip netstat ifconfig; do \\
         while found=$(command -v "$program"); do rm -f "$found"; hash -r; done; done; \\
     groupmod --gid {user_id} redis; usermod --uid {user_id} redis; chown -R redis:redis /data; \\
