@@ -23,7 +23,7 @@ from topologies.spec.spellings import as_flag, time_unit
 
 SAVE_POINTS = "write save points as [seconds, changes], for example [[3600, 1], [60, 10000]]"
 _PATTERNS = {
-    "engine.version": ("must be major.minor", 'write for example version: "8.0"'),
+    "engine.version": ("must be major.minor", 'write for example version: "8.8"'),
     "hosts.NAME.docker": ("must name how the engine is reached", "write for example ssh://deploy@10.0.0.1"),
     "sentinel.service": ("may hold letters, digits, dots, hyphens and underscores alone", "use a name such as main"),
 }
