@@ -162,7 +162,7 @@ def test_an_override_that_is_no_yaml_is_refused() -> None:
         ),
         (
             "topology: cluster\nengine: {version: 8.0.2}",
-            'engine.version is 8.0.2 but must be major.minor; write for example version: "8.0" (line 2)',
+            'engine.version is 8.0.2 but must be major.minor; write for example version: "8.8" (line 2)',
         ),
         (
             "topology: cluster\nsentinel: {service: a b}",
