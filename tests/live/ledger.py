@@ -14,6 +14,7 @@ from redis.exceptions import RedisClusterException
 from redis.retry import Retry
 
 from tests.waiting import wait_until
+from topologies.drills.steady_state import with_live_shards
 from topologies.errors import ToolkitError
 from topologies.health.observation import observe
 from topologies.servers.application_client import TopologyClient, application_client
@@ -191,8 +192,10 @@ def wait_until_durable(access: Access, seconds: float = 30) -> None:
 
     An acknowledgement promises neither. Call this before a kill that must lose nothing.
     """
-    roles = {node.name: node.replication for node in observe(access).answering if node.replication}
-    nodes = tuple(access.inventory.node(name) for name in roles)
+    observation = observe(access)
+    roles = {node.name: node.replication for node in observation.answering if node.replication}
+    inventory = with_live_shards(access, observation).inventory  # replicas of a cluster may have moved
+    nodes = tuple(inventory.node(name) for name in roles)
     written = {node.shard: roles[node.name].offset for node in nodes if roles[node.name].role == "primary"}
 
     with Fleet(access, nodes) as fleet:
