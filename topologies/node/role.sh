@@ -169,7 +169,7 @@ own_lines() {
 close_for_restore() {
     [ -e "$DATA/fenced" ] || return 0
     replace "$DATA/fenced.acl" "$(sed -E -e '/^user (default|admin|replication|sentinel|monitor|backup) /!s/^user ([^ ]+) .*/user \1 reset off/' \
-        -e 's/^user backup .*/& -psync -sync/' "$shared/users.acl")"
+        -e 's/^user backup .*/& -psync -sync/' "$shared/loading.acl")"
     printf 'aclfile %s/fenced.acl\nmaxmemory 0\n' "$DATA"
     say "a restore has not ended: applications are kept out" >&2
 }
@@ -205,6 +205,7 @@ settle_role() {
     settle_append_only
     empty= # confirm.sh
     [ "$TOPOLOGY" != sentinel ] || [ -z "$role" ] || has_data || empty=yes
+    ln -sf "$shared/loading.acl" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
     replace "$DATA/server.conf" "$(
         [ -z "$role" ] || printf '%s\n' "$role"
         printf 'include %s/declared.conf\n' "$shared"

@@ -43,7 +43,7 @@ def _data_conf(plan: Plan, passwords: Mapping[str, str]) -> str:
         "dir": DATA,
         "daemonize": "no",
         "logfile": "",
-        "aclfile": f"{CONFIG}/data/users.acl",
+        "aclfile": f"{DATA}/active.acl",
         "masteruser": "replication",
         "masterauth": passwords["replication"],
     }
@@ -92,14 +92,17 @@ leave out every transaction, and every script with several writes, that it has n
 
 
 def _acl_files(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mapping[str, Any]) -> dict[str, str]:
-    """`users.acl`, and `default.acl` with what `default` becomes once the data is loaded (topologies/node/password_login.sh)."""
+    """`users.acl`, and `loading.acl` with which data nodes start (topologies/node/password_login.sh)."""
     rules = sentinel_rules(spec) if kind == "sentinel" else data_node_rules(spec)
     hashes = {user: (password_hash(passwords[user]), *logins.get(user, {}).get("also_valid", ())) for user in rules}
     users = {user: f"reset on {' '.join(f'#{digest}' for digest in hashes[user])} {rule}" for user, rule in rules.items()}
-    default = users[APPLICATION_USER] if spec.password_only_login else ""
-    at_start = (default or "reset") if kind == "sentinel" else f"reset {LOADING_RIGHTS}"
-    files = {"users.acl": "".join(f"user {user} {rule}\n" for user, rule in {DEFAULT_USER: at_start, **users}.items())}
-    return files if kind == "sentinel" else files | {"default.acl": default}  # empty, so that it overwrites an earlier one
+    off = "reset" if kind == "sentinel" else f"reset {LOADING_RIGHTS}"
+    defaults = {"users.acl": users[APPLICATION_USER] if spec.password_only_login else off}
+    defaults |= {} if kind == "sentinel" else {"loading.acl": off}
+    return {
+        name: "".join(f"user {user} {rule}\n" for user, rule in {DEFAULT_USER: default, **users}.items())
+        for name, default in defaults.items()
+    }
 
 
 def _node_env(plan: Plan, node: PlannedNode) -> str:

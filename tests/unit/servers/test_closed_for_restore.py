@@ -329,7 +329,7 @@ def test_a_replica_is_closed_exactly_when_its_primary_is(topology: str) -> None:
 def test_a_node_that_starts_on_a_closed_volume_shows_it_and_has_no_applications(tmp_path: Path) -> None:
     (tmp_path / "shared").mkdir()
     users = {"default": "reset", "admin": "reset on #1 +@all", "app": "reset on #2 +get", "backup": "reset on #3 +psync"}
-    (tmp_path / "shared/users.acl").write_text("".join(f"user {name} {rules}\n" for name, rules in users.items()))
+    (tmp_path / "shared/loading.acl").write_text("".join(f"user {name} {rules}\n" for name, rules in users.items()))
     script = f'. "$0/common.sh"; . "$0/role.sh"; DATA={tmp_path} shared={tmp_path}/shared; identity; close_for_restore'
 
     def start() -> str:

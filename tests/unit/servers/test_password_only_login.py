@@ -33,12 +33,12 @@ def server():
 def test_data_nodes_start_with_default_off_and_sentinels_with_it_on():
     plan = plan_of("sentinel", password_only_login=True)
     files = stack_files(plan, {user: f"of-{user}" for user in user_names(plan.spec)})
-    data, sentinel = (
-        dict(line.split(" ", 2)[1:] for line in files[f"{kind}/users.acl"].splitlines()) for kind in ("data", "sentinel")
+    loading, data, sentinel = (
+        dict(line.split(" ", 2)[1:] for line in files[path].splitlines())
+        for path in ("data/loading.acl", "data/users.acl", "sentinel/users.acl")
     )
-    assert data["default"] == "reset ~* &* +@all"
-    assert files["data/default.acl"] == data["app"]
-    assert sentinel["default"] == sentinel["app"]
+    assert loading == data | {"default": "reset ~* &* +@all"}
+    assert (data["default"], sentinel["default"]) == (data["app"], sentinel["app"])
 
 
 def test_a_server_that_replays_its_file_keeps_the_rights_for_that(server):
