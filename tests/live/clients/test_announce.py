@@ -135,7 +135,7 @@ def test_a_name_that_resolves_on_both_sides_serves_both(tmp_path, pytestconfig):
 
 
 def test_valkey_gets_tls_with_temporary_replicas_and_then_another_shard(tmp_path, pytestconfig):
-    spec = {**SPEC, "tls": "off", "replicas": 0, "engine": {"name": "valkey", "version": "9.1"}, "change": {"surge": True}}
+    spec = {**SPEC, "tls": "off", "engine": {"name": "valkey", "version": "9.1"}, "change": {"surge": True}}
     with throw_away_stack("announce-valkey", spec, tmp_path, pytestconfig) as stack:
         stack.up().ok()
         assert_serves(stack, "localhost")

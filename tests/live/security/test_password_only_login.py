@@ -19,7 +19,7 @@ pytestmark = pytest.mark.live
 
 SPEC = {"topology": "standalone", "password_only_login": True, "persistence": {"aof": {"fsync": "always"}}}
 ENGINES = [{"name": "redis", "version": "7.0"}, {"name": "valkey", "version": "9.1"}]
-COUNT = "for i = 1, 50000 do redis.call('INCR', 'counter') end"
+SLOW = "for i = 1, 10000 do redis.call('INCR', 'counter'); redis.call('BITOP', 'NOT', 'inverse', 'bits') end"
 COPY = "redis.call('RESTORE', KEYS[2], 0, redis.call('DUMP', KEYS[1])); redis.call('SWAPDB', 1, 2)"
 
 
@@ -44,6 +44,15 @@ def assert_no_administrator(client):
             client.execute_command(*command.split())
 
 
+def assert_complete(access):
+    admin = node_client(access, access.inventory.nodes[0], db=2)
+    assert admin.get("swapped") == b"value"
+    with client_of(access) as client:
+        assert client.mget("by-transaction", "beside", "by-script", "counter") == [b"value", b"1", b"value", b"200000"]
+        admin.acl_load()
+        assert_no_administrator(client)
+
+
 @pytest.mark.parametrize("engine", ENGINES, ids=lambda engine: "-".join(engine.values()))
 def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(engine, tmp_path, pytestconfig):
     with throw_away_stack("replay", {**SPEC, "engine": engine}, tmp_path, pytestconfig) as stack:
@@ -51,33 +60,33 @@ def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(eng
         access = stack.access()
         node = access.inventory.nodes[0]
         admin, link = node_client(access, node), Link(access, node)
+        admin.set("bits", bytes(64 * 1024))
         for _ in range(20):  # a replay that takes long enough for the convergence to meet it
-            admin.eval(COUNT, 0)
+            admin.eval(SLOW, 0)
         admin.set("original", "value")
         admin.pipeline().restore("by-transaction", 0, admin.dump("original")).set("beside", 1).execute()
         admin.execute_command("COPY", "original", "swapped", "DB", 1)
         admin.eval(COPY, 2, "original", "by-script")
         assert admin.info("persistence")["aof_rewrites"] == 0
-        met = set()
+        refusals = []
 
-        def converging():
+        def converge():
             try:
                 restore_users(link, access)
             except ToolkitError as error:
-                met.add("replay" if "is loading its data" in str(error) else "silence")
+                refusals.append(str(error))
             return refusal(access)
 
-        for stop, returned in (
-            (stack.container("node-1").restart, lambda: refusal(access)),
-            (lambda: kill_servers(stack, [node]), converging),
-        ):
-            stop()
-            wait_until("the login", returned, HANG_SECONDS, 0.01)
-            with client_of(access) as client:
-                assert client.mget("by-transaction", "beside", "by-script", "counter") == [b"value", b"1", b"value", b"1000000"]
-                assert_no_administrator(client)
-            assert node_client(access, node, db=2).get("swapped") == b"value"
-        assert "replay" in met
+        def crash():
+            kill_servers(stack, [node])
+            wait_until("the login", converge, HANG_SECONDS, 0.01)
+            assert_complete(access)
+            return "" if any("is loading its data" in text for text in refusals) else "the replay ended before it was asked"
+
+        stack.container("node-1").restart()
+        wait_until("the login", lambda: refusal(access), HANG_SECONDS)
+        assert_complete(access)
+        wait_until("a crash after which the convergence meets the replay", crash, HANG_SECONDS)
 
 
 @pytest.mark.full
@@ -100,7 +109,10 @@ class TestSentinel:
         assert stack.container("node-1").attrs["State"]["StartedAt"] == started
         assert not any(refusal(access, node.name) for node in access.inventory.nodes)
         assert stack.script("connection", "--url").ok().output.startswith("redis+sentinel://:")
-        assert_no_administrator(client_of(access))
+        with client_of(access) as client:
+            assert client.ping()
+            node_client(access, access.inventory.node("node-1")).acl_load()
+            assert_no_administrator(client)
         sentinel = client_of(access, "sentinel-1")
         assert sentinel.sentinel_get_master_addr_by_name("main")
         with pytest.raises(redis.exceptions.NoPermissionError):
