@@ -1,5 +1,6 @@
 """How the containers of a stack differ from what its spec asks for: image, limits, hardening, addresses, mounts."""
 
+import re
 from collections.abc import Collection, Iterator
 
 from docker.errors import APIError, NotFound
@@ -41,6 +42,8 @@ def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
 def _endpoint_drift(inventory: Inventory, entry: EndpointEntry) -> Iterator[Drift]:
     """An endpoint holds no data, so a changed one is simply created again."""
     live = live_container(docker_client(inventory.engine_address(entry.docker_host)).api.inspect_container(entry.container))
+    if not entry.address:  # Docker chooses it
+        live["networks"] = re.sub(r" [0-9.]+", " ", live["networks"])
     for fact, wanted in declared_endpoint(inventory, entry).items():
         if live[fact] != wanted:
             remedy = UP if fact == "state" else f"docker rm -f {entry.container} && {UP}"

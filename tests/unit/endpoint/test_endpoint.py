@@ -2,9 +2,11 @@
 
 import pytest
 
+from topologies.backup.job.run_job import JOB_OCTETS
+from topologies.drills.load.client_containers import MAIN_OCTET
 from topologies.endpoint.container import endpoint_description
 from topologies.endpoint.files import endpoint_files
-from topologies.endpoint.layout import planned_endpoints
+from topologies.endpoint.layout import OCTET, planned_endpoints
 from topologies.errors import InvalidInput
 from topologies.plan.addresses import addressing
 from topologies.plan.certificates import certified_names
@@ -58,14 +60,16 @@ def test_with_both_kinds_of_ports_each_url_has_its_own():
 
 def test_without_published_ports_the_host_uses_the_endpoints_address():
     plan = plan_of(network={"publish": False})
-    assert connection(plan, {"app": "secret"})["host"]["url"] == "redis://app:secret@10.213.7.253:6379/0"
+    assert connection(plan, {"app": "secret"})["host"]["url"] == "redis://app:secret@10.213.7.57:6379/0"
     assert not endpoint_description(plan, planned_endpoints(plan)[0]).ports
 
 
-def test_its_ports_are_not_those_of_any_node():
+def test_its_address_and_ports_are_not_those_of_any_node_or_helper():
     plan = plan_of(tls="preferred", replicas=4, sentinel={"count": 7})
     ports = [port for owner in (*plan.nodes, *planned_endpoints(plan)) for port in owner.published.values()]
     assert len(ports) == len(set(ports))
+    assert planned_endpoints(plan)[0].address not in {node.announced_address for node in plan.nodes}
+    assert min(MAIN_OCTET, *JOB_OCTETS) > OCTET
 
 
 def test_hosts_that_are_not_drained_have_one_each_under_one_name_that_all_data_nodes_can_prove():
