@@ -1,0 +1,43 @@
+"""The endpoint through rotations and a restore, and in monitoring."""
+
+import json
+
+import pytest
+
+from tests.live.endpoint.plain_clients import SECONDS, client_of, undisturbed_subscriber
+from tests.live.harness import throw_away_stack
+from tests.live.monitored import SMALL, firing, query
+from tests.waiting import wait_until
+
+pytestmark = pytest.mark.full
+
+SPEC = {**SMALL, "topology": "replication", "replicas": 1, "tls": "required", "endpoint": {}}
+
+
+@pytest.fixture(scope="module")
+def stack(tmp_path_factory, pytestconfig):
+    with throw_away_stack("endpoint", SPEC, tmp_path_factory.mktemp("upkeep"), pytestconfig) as made:
+        made.up().ok()
+        yield made
+
+
+def test_new_passwords_and_a_new_authority_close_no_connection(stack):
+    with undisturbed_subscriber(stack):
+        stack.script("rotate", "passwords", "--grace", "0s").ok()
+        stack.script("rotate", "ca", "--grace", "0s").ok()
+    stack.script("switchover").ok()  # the endpoint has to log in again, and to trust the new certificates
+    assert client_of(stack).set("after-the-rotation", 1)
+
+
+def test_the_url_leads_to_the_restored_data(stack):
+    client_of(stack).set("state", "backed up")
+    backup = json.loads(stack.script("backup", "create", "--json").ok().output)
+    client_of(stack).set("state", "later")
+    stack.script("restore", "--from", backup["id"], "--replace").ok()
+    assert client_of(stack).get("state") == "backed up"
+
+
+def test_an_alert_fires_while_the_endpoint_is_down(stack):
+    wait_until("the metric", lambda: "" if query(f'redis_endpoint_up{{stack="{stack.name}"}} == 1') else "missing", SECONDS, 1)
+    stack.container("endpoint").stop()
+    wait_until("the alert", lambda: "" if "RedisEndpointDown" in firing(stack.name) else "not firing", SECONDS, 1)
