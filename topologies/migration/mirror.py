@@ -4,7 +4,7 @@ The mirror, a server on this machine, holds what was read. The rest of a migrati
 changes by keyspace notifications. They are sent once: when a connection breaks, everything is read again.
 
 Some changes are not reported. `settle` finds them: those of consumer groups, vector sets and functions by reading these again;
-new vector sets, and changes of whole databases, by the number of calls.
+new vector sets, new keys of modules, and changes of whole databases, by the number of calls.
 """
 
 import threading
@@ -32,6 +32,8 @@ from topologies.waiting import Wait
 
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""
+REPORTING_MODULES = ("json.", "ts.")
+"""The writes of other modules, such as Bloom, count as not reported."""
 NO_WRITES = frozenset({b"expired", b"hexpired", b"evicted", b"keymiss"})
 """Events that come without a write of an application. After `hexpired`, `del` says that no field was left."""
 REPORTED_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash"})
@@ -127,7 +129,15 @@ class KeyFollower:
     def _calls(self) -> list[int]:
         """How often commands ran that report nothing."""
         calls = count_calls(info_fields(bytes(self._source.ask("INFO", "commandstats")).decode()))
-        return [calls.get(name, 0) for name in NOT_REPORTED]
+        of_modules = sorted(name for name in calls if "." in name and not name.startswith(REPORTING_MODULES))
+        return [calls.get(name, 0) for name in (*NOT_REPORTED, *filter(self._may_write, of_modules))]
+
+    def _may_write(self, command: str) -> bool:
+        try:
+            [found] = self._source.ask("COMMAND", "INFO", command)
+        except Refused:
+            return True
+        return not found or b"write" in found[2]
 
     def _receive(self, events: Events, seconds: float) -> bool:
         """Note the keys of the events that have come; returns whether the answer to a PING was among them."""

@@ -136,8 +136,9 @@ def _read_clock(connection: SourceConnection) -> tuple[float, float]:
 def foresee_refusals(source: Source, facts: SourceFacts, spec: Spec) -> Iterator[str]:
     """Why `run` would refuse to copy the source into a stack with this spec."""
     yield from size_obstacles(facts, spec)
-    target = release(spec.engine.name, spec.engine.version)
-    yield from _data_obstacles(source, facts, target, with_modules=facts.modules - {VECTOR_SETS} <= BUNDLED_MODULES)
+    target, declared = release(spec.engine.name, spec.engine.version), spec.engine.modules
+    with_modules = facts.modules - {VECTOR_SETS} <= BUNDLED_MODULES if declared is None else bool(declared)
+    yield from _data_obstacles(source, facts, target, with_modules)
     yield from _failure(lambda: require_same_time(source))
     if problem := library_conflict(_libraries(source)):
         yield problem
@@ -151,7 +152,7 @@ def foresee_detours(source: Source, facts: SourceFacts) -> Iterator[str]:
         yield "the source accepts no replica from this login, so `run` reads it key by key"
     elif modules := sorted(facts.modules - {VECTOR_SETS}):
         for problem in _failure(lambda: require_notifications(source)):
-            yield f"if a module ({', '.join(modules)}) writes its own state into snapshots, as most do, `run` refuses: {problem}"
+            yield f"if the stack lacks a module ({', '.join(modules)}) that writes into snapshots, `run` refuses: {problem}"
     if "its users" in facts.hidden or source.version_number < OLDEST:
         yield "this login cannot stop writes on the source: stop your applications for the cut-over, and run it with --stopped"
 

@@ -1,6 +1,6 @@
 """Keys of a module in digest, backup, restore, reshard and migration. What cannot be copied is refused before any change."""
 
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from types import SimpleNamespace
 
 import pytest
@@ -26,7 +26,9 @@ from topologies.data.server_digest import DigestReader
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, InvalidInput
+from topologies.migration.mirror import open_mirror
 from topologies.migration.obstacles import require_no_obstacle
+from topologies.migration.relay import MIRROR, remove_relays
 from topologies.migration.target import stack_as_source, stack_as_target
 from topologies.reshard.move_slots import carry_out
 from topologies.reshard.proposal import propose
@@ -136,3 +138,16 @@ def test_search_indexes_must_be_on_the_target_and_stay(filled):
     copy_into_stack(filled.cluster, [filled.files()], replace=True)
     assert contents_of(filled.cluster) == contents_of(filled.source)
     assert [node.ask("FT._LIST") for node in filled.nodes] == [[b"products"]] * 3
+
+
+def test_a_source_that_is_read_key_by_key_need_not_report_the_writes_of_a_module(filled):
+    filled.server.ask("CONFIG", "SET", "notify-keyspace-events", "KA")
+    name = fresh_name("mirror")
+    try:
+        with closing(open_mirror(name, filled.cluster.inventory.engine, filled.source)) as mirror:
+            mirror.await_complete(lambda _: None)
+            filled.server.ask_all([("TALLY.ADD", "tally:0", 1), ("TALLY.ADD", "new", 1)])
+            mirror.settle()
+            assert contents_of(mirror.source) == contents_of(filled.source)
+    finally:
+        remove_relays(name, MIRROR)
