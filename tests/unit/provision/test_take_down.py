@@ -176,7 +176,7 @@ def test_any_other_failure_of_pulumi_leaves_the_data_alone(
     refusal: str, left: list[str], engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fail_to_destroy(engine, monkeypatch, refusal, *left)
-    with pytest.raises(ToolkitError, match="stack cluster is not down"):
+    with pytest.raises(ToolkitError, match="for the reason above"):
         take_down(cluster(), "delete")
     assert engine.done == []
 
