@@ -19,7 +19,10 @@ def test_from_a_git_url_with_the_lowest_versions_beside_celery(installation):
     lowest = [dependency.partition(",")[0].replace(">=", "==") for dependency in dependencies]
     assert all("==" in pin for pin in lowest), "every dependency needs a lower bound"
     clone = installation / "clone"
-    subprocess.run(["git", "clone", "--quiet", "--depth=1", ROOT.as_uri(), clone], check=True)
+    # Not a shallow clone: pip's partial clone of one starts `git fetch` recursively, without end.
+    subprocess.run(["git", "checkout-index", "--all", f"--prefix={clone}/"], cwd=ROOT, check=True)
+    for command in ("init --quiet", "add --all", "-c user.name=test -c user.email=test@example.org commit --message=package"):
+        subprocess.run(["git", *command.split()], cwd=clone, check=True, stdout=subprocess.DEVNULL)
     subprocess.run(["chown", "--recursive", "nobody", clone], check=True)  # git refuses the repositories of others
     follow_tutorial(new_user(installation, f"git+{clone.as_uri()}", "celery[redis]>=5.6", *lowest))
 
