@@ -133,7 +133,7 @@ def finish(code: int, task: str, stack: str) -> int:
         print(f"{task}: interrupted; `redis-topologies {task} --stack {stack}` continues from here")
     elif code != ExitCode.OK:
         raise ToolkitError(
-            f"stack {stack} is not {task}, for the reason above; `redis-topologies {task} --stack {stack}` tries again"
+            f"`{task}` of stack {stack} failed, for the reason above; `redis-topologies {task} --stack {stack}` tries again"
         )
     return code
 
