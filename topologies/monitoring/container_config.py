@@ -16,6 +16,11 @@ TEMPLATES = """\
 {{ define "__text_alert_list" }}{{ with . }}{{ template "summaries" . }}First run: {{ template "command" . }}{{ end }}{{ end }}
 {{ define "__text_alert_list_markdown" }}{{ with . }}{{ template "summaries" . }}
 First run: `{{ template "command" . }}`{{ end }}{{ end }}
+{{ define "title" }}[{{ .Status | toUpper }}] {{ .GroupLabels.alertname }} in stack {{ .GroupLabels.stack }}{{ end }}
+{{ define "slack.default.title" }}{{ template "title" . }}{{ end }}
+{{ define "discord.default.title" }}{{ template "title" . }}{{ end }}
+{{ define "msteamsv2.default.title" }}{{ template "title" . }}{{ end }}
+{{ define "pagerduty.default.description" }}{{ (index .Alerts 0).Annotations.summary }}{{ end }}
 {{ define "slack.default.text" }}{{ template "__text_alert_list" (or .Alerts.Firing .Alerts) }}{{ end }}
 """.replace("PAGE", image.PAGE_ADDRESS)
 """Chat messages say what happened and what to run, within their size limits. By default they list labels, or nothing."""

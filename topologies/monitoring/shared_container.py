@@ -201,9 +201,14 @@ def _join_networks(client: Any, container: Any, stacks: Registrations) -> None:
     for name in joined.keys() - kept:
         client.api.disconnect_container_from_network(container.id, name, force=True)
     for name in needed.keys() - kept:
-        # Docker might choose the address of a node that is down.
-        address = IPv4Network(needed[name]["IPAM"]["Config"][0]["Subnet"])[MONITORING_OCTET]
-        client.api.connect_container_to_network(container.id, name, ipv4_address=str(address))
+        client.api.connect_container_to_network(container.id, name, ipv4_address=own_address(client.api.inspect_network(name)))
+
+
+def own_address(network: Mapping[str, Any]) -> str | None:
+    """Its address in a stack's network: Docker might choose that of a node that is down. None if an application has it. Pure."""
+    address = str(IPv4Network(network["IPAM"]["Config"][0]["Subnet"])[MONITORING_OCTET])
+    taken = (member["IPv4Address"].partition("/")[0] for member in (network.get("Containers") or {}).values())
+    return None if address in taken else address
 
 
 def _require_free_ports(container: Any) -> None:

@@ -4,7 +4,7 @@ from typing import Any
 
 from topologies.servers.node_connections import endpoint, helper_endpoint, inside_endpoint
 from topologies.spec.fields.stack import LOOPBACK
-from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, MONITORING_OCTET
+from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, DISK_OCTET
 from topologies.stack.inventory import Inventory, NodeEntry
 
 USER = "monitor"
@@ -59,7 +59,7 @@ def backup_targets(inventory: Inventory) -> list[dict[str, Any]]:
 
 def disk_targets(inventory: Inventory) -> list[dict[str, Any]]:
     """The disk reporter of each host in the same format; nothing for a stack on the engine of the monitoring container."""
-    places = {node.docker_host: helper_endpoint(node, MONITORING_OCTET) for node in inventory.nodes if inventory.is_on_hosts}
+    places = {node.docker_host: helper_endpoint(node, DISK_OCTET) for node in inventory.nodes if inventory.is_on_hosts}
     return [
         {"targets": [f"{address}:{port}"], "labels": {"stack": inventory.stack, "docker_host": host}}
         for host, (address, port) in places.items()

@@ -19,7 +19,7 @@ from topologies.providers import MonitoringProvider
 from topologies.provision.container_resource import container_resource
 from topologies.provision.docker_hosts import HostResources
 from topologies.spec.fields.monitoring import MonitoringSettings
-from topologies.spec.ports_and_subnets import MONITORING_OCTET
+from topologies.spec.ports_and_subnets import DISK_OCTET
 
 
 class Monitoring(Resource, module="redis", name="Monitoring"):
@@ -50,7 +50,7 @@ def watch(
 
 def describe_disk_reporter(plan: Plan, docker_host: str) -> ContainerDescription:
     code = base64.b64encode(pack(disk_reporter.__name__)).decode()
-    port = addressing_of(plan.spec, plan.index).host_port(MONITORING_OCTET)
+    port = addressing_of(plan.spec, plan.index).host_port(DISK_OCTET)
     return ContainerDescription(
         image=CLIENT_IMAGE,
         name=f"redis-{plan.stack}-disk-reporter",

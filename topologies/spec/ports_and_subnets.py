@@ -20,8 +20,10 @@ AGENT_OCTET = 252
 """Last part of the address of a stack's backup agent."""
 FILES_OCTET = 251
 """In its place for the server that gives the agent files of nodes on another machine. It has only a published port."""
-MONITORING_OCTET = 254
-"""The same for the monitoring container. On several hosts, it gives the published port of each host's disk reporter."""
+DISK_OCTET = 254
+"""In its place for the disk reporter of each of several hosts. It has only a published port, too."""
+MONITORING_OCTET = 2
+"""Last part of the address of the monitoring container, below those of all nodes and helpers."""
 AGENT_METRICS_PORT = 9121
 """Where the backup agent tells Prometheus about backups, in the stack's network."""
 TLS_PORT_DISTANCE = 24

@@ -15,7 +15,7 @@ from topologies.monitoring.roles import metrics
 from topologies.plan.addresses import addressing
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.stack import Spec
-from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, MONITORING_OCTET
+from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT, AGENT_OCTET, DISK_OCTET
 
 WEBHOOK = "https://hooks.example.com/s3cret"
 EMAIL = {
@@ -99,7 +99,7 @@ def test_nodes_and_agent_of_a_stack_on_several_hosts_are_asked_at_their_publishe
     found = json.loads(registration(outputs, {"monitor": "s3cret"}, MonitoringSettings()))
     assert {target["targets"][0].partition("@10.0.0.")[2][:1] for target in found["targets"]} == {"1", "2", "3"}
     assert found["backups"][0]["targets"] == [f"127.0.0.1:{addressing(7).host_port(AGENT_OCTET)}"]
-    port = addressing(7).host_port(MONITORING_OCTET)
+    port = addressing(7).host_port(DISK_OCTET)
     disks = {disk["labels"]["docker_host"]: disk["targets"] for disk in found["disks"]}
     assert disks == {name: [f"{host['address']}:{port}"] for name, host in hosts.items()}
     assert registered()["disks"] == []
