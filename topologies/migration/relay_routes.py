@@ -14,6 +14,8 @@ from topologies.hosts.container import DEFAULT_NETWORK
 HOST_NETWORK = "host"
 DESKTOP_HOST = "host.docker.internal"
 """Where Docker runs in a virtual machine, this name leads to the loopback of the real one."""
+COMPOSE_LABEL = "com.docker.compose.service"
+"""Compose names its containers, and a name outlasts a restart. Docker does not resolve the names that it has made up."""
 EVERY_ADDRESS = ("", "0.0.0.0", "::")  # noqa: S104 - compared, not bound
 
 
@@ -56,5 +58,7 @@ def _into_container(container: Mapping[str, Any], addresses: set[str], port: int
     for name, network in (container["NetworkSettings"]["Networks"] or {}).items():
         if (address := network["IPAddress"]) in addresses:
             yield Route(name, address, port)
-        elif address and published:  # by name where Docker resolves it: the address may change with a restart
-            yield Route(name, address if name == DEFAULT_NETWORK else container["Names"][0].lstrip("/"), published[0])
+        elif address and published:
+            if name != DEFAULT_NETWORK and COMPOSE_LABEL in (container.get("Labels") or {}):
+                yield Route(name, container["Names"][0].lstrip("/"), published[0])
+            yield Route(name, address, published[0])

@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.migration.relay_routes import Route, routes_to
+from topologies.migration.relay_routes import COMPOSE_LABEL, Route, routes_to
 
 
 def container(name, network, address, published=None):
@@ -11,7 +11,8 @@ def container(name, network, address, published=None):
 
 
 CONTAINERS = [
-    container("shop-redis-1", "shop_default", "172.20.0.2", 6380),
+    container("shop-redis-1", "shop_default", "172.20.0.2", 6380) | {"Labels": {COMPOSE_LABEL: "redis"}},
+    container("happy_turing", "shop_default", "172.20.0.3", 6382),
     container("plain", "bridge", "172.17.0.3", 6381),
     container("monitor", "host", ""),
 ]
@@ -22,6 +23,7 @@ CONTAINERS = [
     [
         ("127.0.0.1", 6380, Route("shop_default", "shop-redis-1", 6379)),
         ("127.0.0.1", 6381, Route("bridge", "172.17.0.3", 6379)),
+        ("127.0.0.1", 6382, Route("shop_default", "172.20.0.3", 6379)),
         ("172.20.0.2", 6379, Route("shop_default", "172.20.0.2", 6379)),
         ("192.0.2.1", 6380, Route("bridge", "192.0.2.1", 6380)),
     ],
