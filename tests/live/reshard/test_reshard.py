@@ -38,6 +38,7 @@ KEYS = 20_000
 KILLS, KILLS_IN_FULL = 5, 20
 LONGEST_RUN_SECONDS = 1.5
 STUCK_SECONDS = 3  # a busy machine may stall by itself; `make bench ARGS=reshard` measures the waits
+ELECTIONS = 10
 SEED = 7
 
 
@@ -197,6 +198,25 @@ def test_a_switchover_in_the_middle_of_a_move_only_delays_it(access: Access, sta
     assert_whole(access)
     assert lost(access, ledger) == []
     assert lost(access, load.ledger) == []
+
+
+@pytest.mark.full
+def test_a_replica_that_is_elected_while_slots_change_hands_does_not_take_them_back(access: Access) -> None:
+    """It would win with a higher epoch, and the target would delete the keys that it has just got."""
+    ledger = fill(access, "elected", KEYS)
+    for number in range(ELECTIONS):
+        live = look(access)
+        source = max(live.primaries, key=lambda name: len(live.slots_of(name)))
+        wait_until_durable(access)
+        process = start(access, {name: 1.0 if name == source else 2.0 for name in live.primaries})
+        await_begun(access, process)
+        time.sleep(0.1 + number % 4 * 0.1)
+        with Fleet(access, access.inventory.data_nodes) as fleet:
+            fleet.links[live.replicas_of(source)[0]].ask("CLUSTER", "FAILOVER")
+        process.join(120)
+        assert process.exitcode == 0
+        assert lost(access, ledger) == []
+    assert_whole(access)
 
 
 @pytest.mark.full
