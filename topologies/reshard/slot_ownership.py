@@ -3,6 +3,9 @@
 The target claims the slots first, because its claim is what lasts. Then the replicas of both ends have to hear of it: a replica
 that is promoted earlier would not claim the slots, and nobody would serve them. Then the source is told, which serves the slots
 until that moment, and at last everybody else.
+
+A replica of the source that is elected without knowing of the claim has a higher epoch and takes the slots back, and the target
+then deletes their keys. So nothing is claimed during a switchover, and a claim is sent to all nodes at once.
 """
 
 from collections.abc import Mapping, Sequence
@@ -36,6 +39,8 @@ def assign(access: Access, cluster: ClusterSlots, links: Mapping[str, KeyLink], 
     """
     source, slots_for = moves[0].source, _slots_by_target(moves)
     _require_empty(links[source], [slot for move in moves for slot in move.slots])
+    for name in (*slots_for, source):
+        _require_primary(links[name])
     for target, slots in slots_for.items():
         if access.inventory.engine.name == "valkey":  # it answers when its replicas know
             set_slots(links[target], slots, "NODE", cluster.node_id(target))
@@ -56,15 +61,22 @@ def assign(access: Access, cluster: ClusterSlots, links: Mapping[str, KeyLink], 
 
 
 def _require_empty(source: KeyLink, slots: Sequence[int]) -> None:
-    """Raise Unreachable, so that the mover looks again, unless the source is still primary and holds no key of the slots.
+    """Raise Unreachable, so that the mover looks again, unless the source holds no key of the slots.
 
     A server deletes the keys of a slot as soon as it hears of another owner.
     """
-    role: Any = source.ask("ROLE")
-    if role[0] != b"master":
-        raise Unreachable(f"{source.node.name} is no longer primary")
     if left := count_keys(source, slots):
         raise Unreachable(f"{source.node.name} still holds {sum(left.values()):,} keys of slots {shorten(left)}")
+
+
+def _require_primary(link: KeyLink) -> None:
+    """Raise Unreachable unless a node is primary, and not about to hand over.
+
+    A switchover pauses writes until it has ended, and a script counts as a write. CLUSTER SETSLOT and ROLE do not.
+    """
+    role: Any = worked(link.raw([("EVAL", "return 1", 0), ("ROLE",)])[-1])
+    if role[0] != b"master":
+        raise Unreachable(f"{link.node.name} is no longer primary")
 
 
 def _slots_by_target(moves: Sequence[Move]) -> dict[str, list[int]]:
@@ -86,20 +98,14 @@ def _tell(link: KeyLink, commands: list[RawCommand]) -> None:
 def _claim(access: Access, cluster: ClusterSlots, target: KeyLink, slots: Sequence[int], node_id: str) -> None:
     """Assign slots at a Redis target without a message to every node for each slot.
 
-    SETSLOT NODE for a slot that the target imports makes it take an epoch above all others, unless it has that already, and send
-    its whole slot map to every node. Each node that learns of slots this way writes a file and waits for the disk, answering
-    nobody. So the IMPORTING mark is removed first, except from one slot if the epoch has to grow. Replicas accept no SETSLOT:
-    they hear of the slots by a MEET from the target.
+    SETSLOT NODE for a slot that the target imports makes it send its whole slot map to every node. Each node that learns of slots
+    this way writes a file and waits for the disk, answering nobody. So the IMPORTING mark is removed first, except from the last
+    slot. Replicas accept no SETSLOT: they hear of the slots by that message, or by a MEET from the target.
     """
-    answer: Any = target.ask("CLUSTER", "NODES")
-    nodes = cluster_nodes(answer.decode())
-    own_epoch = next(node.config_epoch for node in nodes if "myself" in node.flags)
-    is_highest = all(node.config_epoch < own_epoch for node in nodes if node.is_primary and "myself" not in node.flags)
-    first = 0 if is_highest else 1
-    set_slots(target, slots[:first], "NODE", node_id)
-    commands: list[RawCommand] = []
-    for slot in slots[first:]:
+    commands: list[RawCommand] = [("CLUSTER", "BUMPEPOCH")]  # above that of an election, too; nothing if it is the highest
+    for slot in slots[:-1]:
         commands += [("CLUSTER", "SETSLOT", slot, "STABLE"), ("CLUSTER", "SETSLOT", slot, "NODE", node_id)]
+    commands.append(("CLUSTER", "SETSLOT", slots[-1], "NODE", node_id))
     for primary in cluster.primaries:
         entries = [access.inventory.node(name) for name in cluster.replicas_of(primary)]
         commands += [("CLUSTER", "MEET", e.address, e.port, *([e.bus_port] if e.bus_port else [])) for e in entries]

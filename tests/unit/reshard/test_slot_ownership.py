@@ -25,10 +25,13 @@ class Server:
     def ensure_ours(self) -> None:
         return
 
-    def ask(self, *command: Any) -> Any:
-        return [self.role, 0, []] if command == ("ROLE",) else b""
+    def ask(self, *_command: Any) -> Any:
+        return b""
 
     def raw(self, commands: list[tuple[Any, ...]], _database: int = 0) -> list[Any]:
+        if commands and commands[-1] == ("ROLE",):
+            assert commands[0][0] == "EVAL", "only a write waits for a switchover"
+            return [1, [self.role, 0, []]]
         if commands and commands[0][0] == "EVAL":
             return [[number for pair in self.keys.items() for number in pair]]
         self.changed += commands
