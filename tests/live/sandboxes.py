@@ -40,6 +40,7 @@ def running_stack(
 ) -> Iterator[Stack]:
     """Like `throw_away_stack`, but it is up. The spec is taken as it is, except for what `throwaway.isolation` leaves out.
 
+    Its containers have another command and restart policy, which `status`, `drift`, `repair` and `verify` report.
     With --keep-failed, Pulumi creates it, because a sandbox ends with its process.
     """
     if config is not None and config.getoption("--keep-failed"):

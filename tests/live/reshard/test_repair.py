@@ -11,10 +11,9 @@ import pytest
 from redis.crc import key_slot
 
 from tests.live.faults import hang, kill_servers
-from tests.live.harness import Stack
+from tests.live.harness import Stack, throw_away_stack
 from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
-from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.health.slots import ClusterSlots
 from topologies.servers.node_connections import Fleet
@@ -37,7 +36,8 @@ ONE, TWO, THREE = "node-1-1", "node-2-1", "node-3-1"
 
 @pytest.fixture(scope="module")
 def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with running_stack("repair", SPEC, tmp_path_factory.mktemp("repair"), pytestconfig) as made:
+    with throw_away_stack("repair", SPEC, tmp_path_factory.mktemp("repair"), pytestconfig) as made:
+        made.up().ok()
         yield made
 
 
