@@ -1,11 +1,14 @@
 """Options, markers and hooks shared by all tests."""
 
+import errno
 import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Generator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -78,6 +81,20 @@ def no_engine_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: py
     """Other tests find an engine that does not answer, whatever this machine has."""
     if not is_live(request.node):
         monkeypatch.setenv("DOCKER_HOST", f"unix://{dead_socket}")
+
+
+@pytest.fixture(autouse=True)
+def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Addresses in test data, such as 10.0.0.5, may be somebody's server."""
+    connect = socket.socket.connect
+
+    def connect_locally(connection: socket.socket, address: Any) -> None:
+        if isinstance(address, tuple) and not address[0].startswith(("127.", "::1", "localhost")):
+            raise ConnectionRefusedError(errno.ECONNREFUSED, f"only live tests connect to {address[0]}")
+        connect(connection, address)
+
+    if not is_live(request.node):
+        monkeypatch.setattr(socket.socket, "connect", connect_locally)
         for name in LIVE_ENGINES:
             monkeypatch.delenv(name)
 
