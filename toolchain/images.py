@@ -7,9 +7,9 @@ import sys
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.image_build import find_micromamba
-from topologies.hosts.image_recipes import HELPERS, recipe_of
-from topologies.hosts.images import inspect_image, provide_image, renew_image
+from topologies.hosts.images.image_build import find_micromamba
+from topologies.hosts.images.image_recipes import HELPERS, recipe_of
+from topologies.hosts.images.provide import inspect_image, provide_image, renew_image
 from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image
 from topologies.spec.engine_versions import TESTED
 from topologies.spec.host_names import LOCAL_HOST

@@ -32,7 +32,7 @@ from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images import provide_image
+from topologies.hosts.images.provide import provide_image
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of

@@ -18,7 +18,7 @@ from topologies.converge.return_to_shards import return_to_shards
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.errors import ExitCode, InvalidInput
 from topologies.hosts.host_check import find_host_problems, read_hosts, with_network
-from topologies.hosts.images import provide_on_hosts
+from topologies.hosts.images.provide import provide_on_hosts
 from topologies.hosts.swarm import join_hosts
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan

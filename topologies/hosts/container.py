@@ -16,7 +16,7 @@ from docker.models.containers import Container
 
 from topologies.errors import CheckFailed
 from topologies.hosts.docker_cli import docker_command
-from topologies.hosts.images import provide_image
+from topologies.hosts.images.provide import provide_image
 from topologies.spec.host_names import LOCAL_HOST
 
 NOBODY, ROOT = "65534:65534", "0:0"

@@ -11,7 +11,7 @@ from typing import Any
 from docker.errors import APIError, NotFound
 
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts.deployed_image import deployed_image_id
+from topologies.hosts.images.deployed_image import deployed_image_id
 from topologies.hosts.stack_engines import StackEngines
 from topologies.stack.inventory import Inventory, NodeEntry
 

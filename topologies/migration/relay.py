@@ -27,7 +27,7 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_images import engine_for
+from topologies.hosts.images.node_images import engine_for
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_server import Login, SourceServer

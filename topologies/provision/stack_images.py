@@ -5,10 +5,10 @@ from dataclasses import replace
 from typing import Any
 
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.engine_choice import FormerEngine, former_engine, with_engine
 from topologies.hosts.engine_state import EngineState
-from topologies.hosts.image_recipes import ENDPOINT_IMAGE, MONITORING_IMAGE
-from topologies.hosts.images import provide_image, provide_on_hosts
+from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
+from topologies.hosts.images.image_recipes import ENDPOINT_IMAGE, MONITORING_IMAGE
+from topologies.hosts.images.provide import provide_image, provide_on_hosts
 from topologies.plan.nodes import CLIENT_IMAGE, image_of
 from topologies.progress import Report
 from topologies.provision.running_program import running_home

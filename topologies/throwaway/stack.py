@@ -18,8 +18,8 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, create_container
 from topologies.hosts.copy_to_volume import archive
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.engine_choice import with_engine
-from topologies.hosts.images import provide_image
+from topologies.hosts.images.engine_choice import with_engine
+from topologies.hosts.images.provide import provide_image
 from topologies.hosts.node_description import node_description
 from topologies.plan import outputs
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names

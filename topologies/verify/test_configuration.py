@@ -2,7 +2,7 @@
 
 from topologies.health.drift import parameter_drift
 from topologies.health.parameters import connection_parameters
-from topologies.hosts.deployed_image import deployed_image_id
+from topologies.hosts.images.deployed_image import deployed_image_id
 from topologies.verify.subject import Subject
 
 

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from topologies.errors import InvalidInput, Unreachable
-from topologies.hosts import engine_choice, node_images
-from topologies.hosts.engine_choice import FormerEngine, former_engine, with_engine
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
-from topologies.hosts.image_facts import ImageFacts, parse_facts
+from topologies.hosts.images import engine_choice, node_images
+from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
+from topologies.hosts.images.image_facts import ImageFacts, parse_facts
 from topologies.provision import stack_images
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec

@@ -33,7 +33,7 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, NO_NETWORK, ROOT, TEMPORARY, ContainerDescription, Mount, run_command
 from topologies.hosts.container_code import bootstrap, pack
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images import provide_image
+from topologies.hosts.images.provide import provide_image
 from topologies.monitoring.operations import noted
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.progress import Report

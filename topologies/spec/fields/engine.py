@@ -27,7 +27,8 @@ Modules = Annotated[tuple[str, ...] | None, BeforeValidator(_module_list, json_s
 class EngineSpec(BaseModel):
     """The server software: an engine and its major.minor version, or any image with the server, its client and `sh`."""
 
-    # What a spec leaves open is settled by `hosts/engine_choice.py`. Until then `version` is only a placeholder: see `versions`.
+    # What a spec leaves open is settled by `hosts/images/engine_choice.py`. Until then `version` is only a placeholder: see
+    # `versions`.
     model_config = ConfigDict(frozen=True, extra="forbid", validate_default=True, strict=True)
 
     name: EngineName = Field("redis", description="server software")

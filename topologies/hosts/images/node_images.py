@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from topologies.errors import InvalidInput, Unreachable
-from topologies.hosts.image_facts import ImageFacts, read_facts
-from topologies.hosts.images import provide_image, provide_on_hosts, to_stderr
+from topologies.hosts.images.image_facts import ImageFacts, read_facts
+from topologies.hosts.images.provide import provide_image, provide_on_hosts, to_stderr
 from topologies.progress import Report
 from topologies.spec.engine_candidates import candidate_images
 from topologies.spec.engine_versions import Release, release, tested_versions, version_key

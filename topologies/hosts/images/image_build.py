@@ -25,8 +25,8 @@ from docker.errors import APIError
 from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import ROOT, ContainerDescription, temporary_container
-from topologies.hosts.debian_root import find_archive, without_logins, write_root
-from topologies.hosts.image_recipes import KIND_LABEL, SUITE_PYTHON, Recipe
+from topologies.hosts.images.debian_root import find_archive, without_logins, write_root
+from topologies.hosts.images.image_recipes import KIND_LABEL, SUITE_PYTHON, Recipe
 from topologies.spec.engine_versions import Release
 
 SCRIPT = Path(__file__).with_name("image_build.sh")

@@ -10,10 +10,10 @@ from typing import Any
 
 from topologies.errors import InvalidInput
 from topologies.hosts.engine_state import EngineState, joined, stack_of
-from topologies.hosts.image_facts import ImageFacts
-from topologies.hosts.image_recipes import KIND_LABEL
-from topologies.hosts.images import to_stderr
-from topologies.hosts.node_images import Candidate, candidates_of, obtain, obtain_first
+from topologies.hosts.images.image_facts import ImageFacts
+from topologies.hosts.images.image_recipes import KIND_LABEL
+from topologies.hosts.images.node_images import Candidate, candidates_of, obtain, obtain_first
+from topologies.hosts.images.provide import to_stderr
 from topologies.hosts.volume_files import parse_identity, read_files
 from topologies.plan.nodes import LABEL_PREFIX, MODULES_LABEL
 from topologies.progress import Report
