@@ -9,5 +9,8 @@ HANG_SECONDS = 120
 
 
 def assert_verified(stack: Stack) -> None:
-    report = json.loads(stack.script("verify", "--json").ok().output)
-    assert report["failed"] == 0 and report["passed"] > 40, report
+    result = stack.script("verify", "--json")
+    assert result.output, result.told()
+    report = json.loads(result.output)
+    assert not (failed := [check for check in report["checks"] if not check["passed"]]), failed
+    assert result.code == 0 and report["passed"] > 40, result.told()
