@@ -6,7 +6,7 @@ from typing import Literal
 
 from topologies.health.observation import NodeState, Observation
 from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.security.certificate_renewal import alarm_time
+from topologies.security.certificate_lifetimes import alarm_time
 
 
 def certificate_problems(observation: Observation) -> Iterator[Problem]:

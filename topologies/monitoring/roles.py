@@ -13,7 +13,7 @@ from topologies.errors import ToolkitError
 from topologies.health.obstacles import Obstacle
 from topologies.monitoring.exposition import label_text
 from topologies.monitoring.kept_connection import KeptConnection, Server
-from topologies.security.certificate_renewal import alarm_time
+from topologies.security.certificate_lifetimes import alarm_time
 from topologies.servers.replies import Replication, role
 from topologies.servers.tls_handshake import ServedCertificate
 

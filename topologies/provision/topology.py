@@ -34,7 +34,7 @@ from topologies.providers import (
 from topologies.provision.config_volume import config_files, digest
 from topologies.provision.docker_hosts import HostResources, delayed, host_resources, stack_network
 from topologies.provision.endpoint import endpoint_containers
-from topologies.provision.node_container import container_revision, data_volume, node_container
+from topologies.provision.node_resources import container_revision, data_volume, node_container
 from topologies.provision.primary import published_primary
 from topologies.security.acl_rules import user_names
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotations

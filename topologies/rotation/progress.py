@@ -5,7 +5,7 @@ from datetime import datetime
 
 from topologies.health.certificates import day
 from topologies.security.certificate_authority import load
-from topologies.security.certificate_renewal import renewal_time
+from topologies.security.certificate_lifetimes import renewal_time
 from topologies.security.rotation_phases import Rotations
 from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Inventory

@@ -15,10 +15,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from topologies.security.certificate_renewal import RENEW_BEFORE_DAYS, renewal_time
+from topologies.security.certificate_lifetimes import AUTHORITY_LIFE, NODE_LIFE, RENEW_BEFORE_DAYS, renewal_time
 
-AUTHORITY_LIFE = timedelta(days=3650)
-NODE_LIFE = timedelta(days=365)
 WITHOUT_HASH = (ed25519.Ed25519PrivateKey, ed448.Ed448PrivateKey)
 """Keys that sign the whole text."""
 RENEW_BEFORE = timedelta(days=RENEW_BEFORE_DAYS)

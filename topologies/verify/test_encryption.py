@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from topologies.security.certificate_authority import new_authority
-from topologies.security.certificate_renewal import alarm_time
+from topologies.security.certificate_lifetimes import alarm_time
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import endpoint, plain_endpoint
 from topologies.servers.tls_handshake import certificate_of

@@ -8,7 +8,7 @@ from tests.unit.observations import inventory_of, observed, primary
 from topologies.health.drift import certificate_drift
 from topologies.health.problem_types import StackState
 from topologies.health.verdict import verdict
-from topologies.security.certificate_renewal import alarm_time, renewal_time
+from topologies.security.certificate_lifetimes import alarm_time, renewal_time
 from topologies.servers.tls_handshake import ServedCertificate
 
 DAY = 86400.0

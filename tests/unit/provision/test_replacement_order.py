@@ -10,7 +10,7 @@ from topologies.hosts.volume_files import was_primary
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
 from topologies.provision.existing_nodes import ShapeChange
-from topologies.provision.node_container import container_revision
+from topologies.provision.node_resources import container_revision
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
 from topologies.spec.fields.stack import Spec
 

@@ -1,5 +1,9 @@
-"""When certificates are replaced, and from when on one that was not is worth a warning."""
+"""How long certificates live, when they are replaced, and when one that was not is worth a warning."""
 
+from datetime import timedelta
+
+AUTHORITY_LIFE = timedelta(days=3650)
+NODE_LIFE = timedelta(days=365)
 RENEW_BEFORE_DAYS = 30
 """`up` replaces certificates that expire sooner."""
 
