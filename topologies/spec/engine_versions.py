@@ -6,7 +6,7 @@ from datetime import date
 from typing import Literal
 
 EngineName = Literal["redis", "valkey"]
-Ability = Literal["field_expiry", "vector_sets", "arrays", "slot_migration_login"]
+Ability = Literal["field_expiry", "vector_sets", "arrays", "slot_migration_login", "shard_ids"]
 
 
 @dataclass(frozen=True)
@@ -48,6 +48,7 @@ TESTED = tuple(known for known in RELEASES if known.is_tested)
 
 FIRST_WITH: Mapping[Ability, Mapping[str, str]] = {
     "field_expiry": {"redis": "7.4", "valkey": "9.0"},
+    "shard_ids": {"redis": "7.2", "valkey": "7.2"},
     "vector_sets": {"redis": "8.0"},
     "arrays": {"redis": "8.8"},
     "slot_migration_login": {"valkey": "9.0"},  # a shard moves slots by logging in to another one as a replica would

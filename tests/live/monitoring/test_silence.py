@@ -3,10 +3,12 @@
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import pytest
+from docker.errors import APIError
 
 from tests.conftest import FIGURE
 from tests.live.faults import roles
@@ -84,10 +86,18 @@ def kill_during_up(stack: Stack, raised: Callable[[], set[str]]) -> None:
     """A primary that dies while containers are being changed is reported all the same."""
     access = stack.access()
     primary = next(name for name, role in sorted(roles(access).items(), reverse=True) if role == "primary")
+    former = {name for name, role in roles(access).items() if role == "primary"}
+
+    def keep_dead() -> str:
+        """`up` starts a dead node at once, and a primary that is back in time has no failover to report."""
+        with suppress(APIError):  # it does not run
+            stack.container(primary).kill()
+        return "" if {name for name, role in roles(access).items() if role == "primary"} - former else "none yet"
+
     with ThreadPoolExecutor() as pool:
         stack.configure(**{"parameters.hz": "20"})
         up = pool.submit(stack.up)
         wait_until("the beginning", lambda: "" if query(f'redis_operation{{stack="{stack.name}"}}') else "none", UP_SECONDS)
-        stack.container(primary).kill()
+        wait_until("a failover", keep_dead, UP_SECONDS)
         wait_until("the alert", lambda: "" if "RedisFailover" in raised() else "none", UP_SECONDS)
         up.result()
