@@ -428,7 +428,6 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     from topologies.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
     from topologies.hosts.left_volumes import mark_left_volumes  # noqa: PLC0415
     from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
-    from topologies.spec.engine_versions import release  # noqa: PLC0415
 
     def report(line: str) -> None:
         print(line, flush=True)
@@ -444,8 +443,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         change = with_temporary_replicas(access.inventory, change_of(olds, news), _surge(news.get("standing") or {}))
         result = reshape(access, change, report)
         remove_temporary_replicas(access.inventory, change.leaving, report)
-        if former := (olds.get("inventory") or {}).get("engine"):
-            complete_shard_lists(access, release(former["name"], former["version"]), report)
+        complete_shard_lists(access, str(olds.get("version") or "").split(), report)
         mark_left_volumes(access.inventory)
     versions = sorted({node.info.version for node in result.observation.nodes if node.info})
     return {**news, **kept, "version": " ".join(versions)}

@@ -4,19 +4,27 @@ A replica that took over from such a primary leaves that node out of CLUSTER SHA
 the topology there would not know of it.
 """
 
+from collections.abc import Sequence
+
 from topologies.converge.restart import restart_in_place
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import cluster_shards
-from topologies.spec.engine_versions import Release, release
+from topologies.spec.engine_versions import release
 from topologies.stack.inventory import Access
 
 
-def complete_shard_lists(access: Access, former: Release, report: Report) -> None:
-    """Restart the nodes whose list is incomplete after an upgrade from the `former` engine. Raises CheckFailed."""
+def complete_shard_lists(access: Access, former_versions: Sequence[str], report: Report) -> None:
+    """Restart the nodes whose list is incomplete, if the last update left servers without shard ids. Raises CheckFailed."""
     inventory = access.inventory
-    has_ids = release(inventory.engine.name, inventory.engine.version).can("shard_ids")
-    if inventory.topology != "cluster" or not inventory.replicas or former.can("shard_ids") or not has_ids:
+    engine = inventory.declared.engine
+    had_ids = all(release(engine.name, version).can("shard_ids") for version in former_versions)
+    if (
+        inventory.topology != "cluster"
+        or not inventory.replicas
+        or had_ids
+        or not release(engine.name, engine.version).can("shard_ids")
+    ):
         return
     with Fleet(access) as fleet:
         incomplete = [name for name, link in fleet.links.items() if _listed_nodes(link) < len(inventory.data_nodes)]
