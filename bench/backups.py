@@ -95,7 +95,7 @@ def _stack_with_data() -> Iterator[Measured]:
             yield Measured(backups, access, primary, replica)
 
 
-def compare_backup(rounds: int) -> list[Comparison]:
+def compare_backup(rounds: int, scale: float) -> list[Comparison]:
     """MB/s of data, and the p99 of clients during a backup next to the time without one."""
     ours, peer, during, without = [], [], [], []
     with _stack_with_data() as stack:
@@ -130,7 +130,7 @@ def _save_and_copy(stack: Measured) -> float:
     return size / 1e6 / (time.monotonic() - began)
 
 
-def compare_restore(rounds: int) -> list[Comparison]:
+def compare_restore(rounds: int, scale: float) -> list[Comparison]:
     """Seconds until writes are accepted, next to `restic restore` plus the server's own loading time."""
     ours, peer = [], []
     with _stack_with_data() as stack:

@@ -43,7 +43,7 @@ DATA = {"small": (300_000, STRINGS, 100), "large": (3000, STRINGS, 100_000), "mi
 BATCH = 1000
 
 
-def compare(rounds: int) -> list[Comparison]:
+def compare(rounds: int, scale: float) -> list[Comparison]:
     """Keys and megabytes per second until the target holds, and is proven to hold, everything; and the source's clients."""
     found: list[Comparison] = []
     with throwaway_stack(SPEC, "bench", "migrate") as stack:

@@ -30,7 +30,7 @@ HURRIED = Limits(stall_seconds=0.05)
 """For what is not measured: bringing the slots back."""
 
 
-def compare(rounds: int) -> list[Comparison]:
+def compare(rounds: int, scale: float) -> list[Comparison]:
     """Keys per second with redis-cli's default settings as the peer, and what clients wait meanwhile."""
     ours: list[float] = []
     peer: list[float] = []

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares this project with plain docker, redis-cli and restic, alternating on the same machine.
 
-usage: python -m bench.run [COMPARISON …] [--rounds N] [--out FILE]
+usage: python -m bench.run [COMPARISON …] [--rounds N] [--scale N] [--out FILE]
 
 Prints minimum, median and maximum of every figure. Exit code 10 if a target is missed. Needs a machine that does nothing else.
 """
@@ -38,38 +38,43 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "provision": provisioning.compare_provisioning,
     "form": provisioning.compare_forming,
     "rolling": rolling_change.compare,
-    "reshard": resharding.compare,
-    "backup": backups.compare_backup,
-    "restore": backups.compare_restore,
     "drill": drill_overhead.compare,
     "tls": encryption.compare,
-    "migrate": migrating.compare,
     "sandbox": sandboxes.compare,
     "endpoint": endpoint.compare,
     "after-switchover": endpoint.compare_after_switchover,
     "throughput": throughput.compare,
     "fields": throughput.compare_fields,
 }
+WITH_DATA: dict[str, Callable[[int, float], list[Comparison]]] = {
+    "backup": backups.compare_backup,
+    "restore": backups.compare_restore,
+    "reshard": resharding.compare,
+    "migrate": migrating.compare,
+}
+"""These take the rounds and a factor for the amount of data."""
+NAMES = (*COMPARISONS, *WITH_DATA)
 ENGINES = {"REDIS_TOPOLOGIES_DEFAULT_ENGINES": "redis-8.0,valkey-8.1", "REDIS_TOPOLOGIES_BUILD_IMAGES": "1"}
 """Both sides run the same build of the engine, whatever the newest version is."""
 
 
 def main(
-    names: Annotated[list[str] | None, typer.Argument(help=f"{', '.join(COMPARISONS)}; all without any.")] = None,
+    names: Annotated[list[str] | None, typer.Argument(help=f"{', '.join(NAMES)}; all without any.")] = None,
     rounds: Annotated[int, typer.Option(min=1, help="How often both sides are measured, in turns.")] = 3,
+    scale: Annotated[float, typer.Option(min=0.01, help=f"Factor for the data of {', '.join(WITH_DATA)}.")] = 1,
     out: Annotated[Path | None, typer.Option(help="File for all figures, as JSON.")] = None,
 ) -> ExitCode:
     """Measure, and compare with the targets."""
-    if unknown := set(names or ()) - COMPARISONS.keys():
-        raise UsageError(f"there is no comparison {', '.join(sorted(unknown))}; use {', '.join(COMPARISONS)}")
+    if unknown := set(names or ()) - set(NAMES):
+        raise UsageError(f"there is no comparison {', '.join(sorted(unknown))}; use {', '.join(NAMES)}")
     for variable, value in ENGINES.items():
         os.environ.setdefault(variable, value)
     console = make_console()
     table = Table("measured", "ours: min / median / max", "peer", "ratio", "target")
     found: dict[str, list[Comparison]] = {}
-    for name in names or COMPARISONS:
+    for name in names or NAMES:
         make_console(stderr=True).print(f"measuring {name} …")
-        found[name] = COMPARISONS[name](rounds)
+        found[name] = WITH_DATA[name](rounds, scale) if name in WITH_DATA else COMPARISONS[name](rounds)
         for comparison in found[name]:
             table.add_row(*comparison.cells, style=None if comparison.is_met else "red")
         if out is not None:  # after each one, so that an interruption keeps what is done
