@@ -62,7 +62,7 @@ nav:
       - Compare data: guide/digest.md
   - Prove it:
       - Drills: guide/drills.md
-      - Verify: guide/verify.md
+      - Verify, and find drift: guide/verify.md
       - Drift: guide/drift.md
   - Reference:
       - Spec: guide/spec.md
@@ -81,7 +81,6 @@ nav:
       - Design decisions:
           - decisions/README.md
           - decisions/provisioning.md
-          - decisions/configuration-files.md
           - decisions/who-may-be-primary.md
           - decisions/switchover.md
           - decisions/rolling-replacement.md
@@ -89,10 +88,8 @@ nav:
           - decisions/encryption.md
           - decisions/parameters-and-drift.md
           - decisions/moving-slots.md
-          - decisions/repair.md
           - decisions/backups.md
           - decisions/restore.md
           - decisions/point-in-time.md
           - decisions/digest.md
           - decisions/drills.md
-          - decisions/workloads.md

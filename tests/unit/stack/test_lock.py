@@ -80,9 +80,9 @@ def test_whoever_is_patient_is_told_and_waits(folder: Path) -> None:
 def documented_exclusions() -> dict[tuple[str, str], bool]:
     """The table of the guide, which users rely on."""
     lines = (PROJECT_FOLDER / "docs/guide/locks.md").read_text().splitlines()
-    rows = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines if line.count("|") == len(EXCLUDES) + 2]
-    (_, *columns), _rule, *body = rows
-    return {(row, column): cell == "no" for row, *cells in body for column, cell in zip(columns, cells, strict=True)}
+    rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in lines if line.startswith("| ")]
+    _header, *body = rows
+    return {(task, other): other in (task, *excluded.split(", ")) for task, _commands, excluded in body for other in EXCLUDES}
 
 
 def is_refused(task: str, locks: Locks | None = None, **options) -> bool:
