@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 PROGRAM = "redis-topologies"
 """The name of the command."""
 __all__ = ["Cluster", "Replication", "Sentinel", "Standalone"]
