@@ -1,10 +1,11 @@
 """Writes docs/guarantees.md from the code that sets the objectives of drills: python -m toolchain.manual.guarantees"""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from string import Template
 from typing import Any, get_args
 
+from toolchain.manual.markdown import table
 from topologies.endpoint.bounds import NOTICE_SECONDS, cut_off_seconds
 from topologies.paths import PROJECT_FOLDER
 from topologies.plan.objectives_view import kinds
@@ -54,11 +55,6 @@ PERSISTENCE: Mapping[str, Mapping[str, Any]] = {
     "`rdb`": {"policy": "rdb"},
     "`none`": {"policy": "none"},
 }
-
-
-def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    lines = [f"| {' | '.join(row)} |" for row in (header, *rows)]
-    return "\n".join([lines[0], "|---" * len(header) + "|", *lines[1:]])
 
 
 def seconds(value: float | str | None) -> str:

@@ -8,7 +8,8 @@ from typing import Literal, Required, TypedDict
 
 class AofArgs(TypedDict, total=False):
     fsync: Literal["always", "everysec", "no"]
-    """when the append-only file is synced to disk"""
+    """when the append-only file is synced to disk, which decides what a power loss takes. A killed server loses nothing with
+    `always` and `no`; with `everysec`, writes can wait up to 2 s in its memory while a slow disk finishes a sync"""
 
 
 class BackupObjectivesArgs(TypedDict, total=False):
@@ -19,27 +20,30 @@ class BackupObjectivesArgs(TypedDict, total=False):
     rto_seconds: float | str | None
     """maximum time of a rehearsal until writes are accepted; default: not checked"""
     rehearsal_hours: float | str | None
-    """maximum age of the last successful rehearsal; default: not checked"""
+    """maximum age of the last successful rehearsal; older is a problem in `status`; default: not checked"""
     lag_seconds: float | str
-    """with point_in_time: maximum lag of the archive in the repository"""
+    """with `point_in_time`: maximum lag of the archive in the repository; more is a problem in `status`"""
 
 
 class ObjectivesArgs(TypedDict, total=False):
     """Objectives in seconds. What is not given is what the topology and its policies can promise."""
 
     writes: Literal["plain", "wait-all"] | None
-    """how the application writes, and drills do likewise: plain, or wait-all (WAIT for every replica, its answer checked);
-    default plain"""
+    """how the application writes; drills do likewise. With `wait-all` it sends `WAIT` for every replica after each write,
+    and counts the write only when all have confirmed it. Only that loses nothing in a partition, but writes stop whenever
+    one replica is away; default: `plain`"""
     unavailable: Mapping[Literal["crash", "hang", "partition", "split", "power-loss", "restart", "stop", "switchover", "replica", "quorum", "disk", "slow", "data-loss"], float | str | Literal["bound", "any"]]
-    """how long a shard that was hit may refuse writes, by kind of fault: seconds, bound or any"""
+    """how long a shard that was hit may refuse writes, by kind of fault; default: as in the guarantees"""
     others_unavailable: float | str | Literal["any"] | None
-    """longest gap between writes on shards that were not hit: seconds or any"""
+    """longest pause of writes on shards that were not hit; default: `0.3`, or `any` with `cluster.full_coverage`"""
     lost: Mapping[Literal["crash", "hang", "partition", "split", "power-loss", "restart", "stop", "switchover", "replica", "quorum", "disk", "slow", "data-loss"], float | str | Literal["any"]]
-    """acknowledged writes that may be lost, by kind of fault: seconds of writes (0: not a single one) or any"""
+    """acknowledged writes that may be lost, by kind of fault, in seconds of writes; 0 means not a single one; default: as in
+    the guarantees"""
     two_primaries: float | str | Literal["bound", "any"] | None
-    """how long two nodes of one shard may both acknowledge writes: seconds, bound or any"""
+    """how long two nodes of one shard may both acknowledge writes. `bound` is `max_lag_seconds` + 2 s, or in a cluster 1.5 ·
+    node timeout + 0.5 s if that is less; default: `bound` where there is one, and 0 without automatic failover"""
     redundancy: float | str | Literal["any"] | None
-    """time from heal until all replicas are in sync: seconds or any"""
+    """time from the heal until every replica is in sync; default: `60`"""
 
 
 class RetentionArgs(TypedDict, total=False):
@@ -48,13 +52,13 @@ class RetentionArgs(TypedDict, total=False):
     last: int
     """number of newest backups"""
     hourly: int
-    """the last backup of each hour, for this number of hours"""
+    """the last backup of each hour, for this number of hours with a backup"""
     daily: int
-    """the last backup of each day, for this number of days"""
+    """the last backup of each day, for this number of days with a backup"""
     weekly: int
-    """the last backup of each ISO week, for this number of weeks"""
+    """the last backup of each ISO week, for this number of weeks with a backup"""
     monthly: int
-    """the last backup of each month, for this number of months"""
+    """the last backup of each month, for this number of months with a backup"""
     window_hours: int | str
     """every backup of the last hours, and the one before them"""
     point_in_time_hours: int | str
@@ -65,23 +69,28 @@ class BackupSettingsArgs(TypedDict, total=False):
     """Backups of one stack. Without a schedule they are made by command only."""
 
     schedule: str | None
-    """cron expression for backups; default: only by command"""
+    """cron expression for backups, for example `0 3 * * *`; default: only by `backup create`"""
     time_zone: str
-    """time zone of the schedules and of days, weeks, months"""
+    """time zone of the schedules, and of the days, weeks and months of the retention"""
     rehearsal: str | None
-    """cron expression for rehearsals by `redis-topologies backup rehearse --if-due`"""
+    """cron expression for rehearsals. Call `backup rehearse --if-due` regularly, for example every hour, on the machine that
+    runs Pulumi"""
     repository: str
-    """volume (a Docker volume of the stack's own), a path of its host, s3:…, rest:…, sftp:…, azure:… or b2:…"""
+    """`volume` (a Docker volume of the stack, which `down` leaves alone), an absolute path on the Docker host, or a remote
+    one as restic writes it: `s3:…`, `rest:…`, `sftp:…`, `azure:…`, `b2:…`. It must hold no password: store that with `backup
+    secret`"""
     ca: str | None
-    """PEM file with the certificates of a private CA that signed the one of the repository's server"""
+    """PEM file with the certificates of a private CA, or a self-signed one, for a `rest:https:` or `s3:https:` repository.
+    The path is absolute or relative to the project's folder. It replaces the system's CAs"""
     source: Literal["replica", "primary"]
     """which node of a shard is read; without a replica in sync it is the primary"""
     max_lag_seconds: int | str
     """a replica that has not heard from its primary for longer is not read"""
     pause_milliseconds: int | str
-    """longest pause of writes to back up all shards at the same moment; 0: no pause"""
+    """longest pause of writes to back up all shards at the same moment. With 0 there is no pause, and the manifest states
+    the skew"""
     rate_limit: int | str | None
-    """read limit per second for all shards together, for example 40mb; default: no limit"""
+    """read limit per second for all shards together, for example `40mb`; default: no limit"""
     point_in_time: bool
     """archive every write continuously, so that any second can be restored; needs append-only files"""
     retention: RetentionArgs
@@ -89,7 +98,7 @@ class BackupSettingsArgs(TypedDict, total=False):
 
 
 class ChangeArgs(TypedDict, total=False):
-    """How far a change of a running stack may go."""
+    """Safety and redundancy while `up` changes a running stack."""
 
     accept_loss: bool
     """make changes even if data or a quorum could be lost"""
@@ -101,14 +110,14 @@ class ClusterArgs(TypedDict, total=False):
     """How the nodes of a cluster detect failures."""
 
     node_timeout_seconds: float | str
-    """silence after which a node counts as failing"""
+    """silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover"""
     full_coverage: bool
-    """refuse all reads and writes while any slot has no node"""
+    """stop every shard while one is down"""
 
 
 class DataArgs(TypedDict, total=False):
     on_destroy: Literal["keep", "delete"]
-    """data volumes after `pulumi destroy`"""
+    """what `down` and `pulumi destroy` do with data volumes. The next `up` uses kept ones again if they fit"""
     adopt_owner: str | None
     """adopt volumes that another Pulumi backend created: its owner id"""
 
@@ -121,7 +130,7 @@ class EmailArgs(TypedDict, total=False):
     sender: Required[str]
     """the sender's address"""
     server: Required[str]
-    """mail server and port, for example smtp.example.com:587"""
+    """mail server and port, for example `smtp.example.com:587`"""
     username: str | None
     """login at the mail server; none without it"""
     password: str | None
@@ -143,54 +152,60 @@ class EngineArgs(TypedDict, total=False):
     name: Literal["redis", "valkey"]
     """server software"""
     version: str
-    """major.minor; default: what the stack has, and for a new one the newest tested version that can be had"""
+    """major.minor, or a major version for its newest tested one; the inventory has the exact version; default: what the
+    stack has, and for a new one the newest tested that can be pulled or built"""
     image: str | None
-    """any other image, pulled when missing; default: the official one, else one built from packages"""
+    """any other image, pulled when missing. Name a version or digest, because `latest` changes under a running stack;
+    default: the official one, else one built from packages"""
     user: str | None
-    """user in the image that runs the server; default: the engine's name"""
+    """user in the image that runs the server, never root; default: the engine's name"""
     modules: Sequence[str] | str | None
-    """all, none, or a list of the image's modules (json, search) and of paths with arguments; default: what the stack has,
-    and for a new one all that its image loads by itself"""
+    """`all`, `none`, or a list of the image's modules (`json`, `search`) and of paths, with arguments; default: what the
+    stack has, and for a new one all that its image loads by itself"""
 
 
 class HostArgs(TypedDict, total=False):
     """A machine with a Docker engine on which nodes run."""
 
     docker: Required[str]
-    """its Docker engine: ssh://user@machine, tcp://machine:2376 or unix:///path"""
+    """its Docker engine: `ssh://user@machine`, `tcp://machine:2376` or `unix:///path`"""
     address: Required[str]
-    """IPv4 address under which other machines reach it; ports are published there"""
+    """IPv4 address under which other machines reach it; the ports of its nodes are published there"""
     zone: str | None
-    """what fails together with it: a rack, a room, a power line"""
+    """what fails together with it, such as a rack; copies of a shard are in different zones as far as possible"""
     drained: bool
-    """have no node on it, for example during maintenance"""
+    """have no node on it, for example during maintenance; `hosts drain` sets it"""
 
 
 class LimitsArgs(TypedDict, total=False):
-    """Limits of one container."""
+    """The resource limits and the stop timeout of each node."""
 
     processes: int
     """processes and threads of the server's user on one Docker host (the kernel counts per user)"""
     files: int
     """open files; also limits the number of clients"""
     stop_timeout_seconds: int | str
-    """time to stop before a node is killed: handover, shutdown-timeout, saving maxmemory at 100 MB/s, margin"""
+    """time to stop before a node is killed. It must cover the handover (6 s), the server's own shutdown (10 s), with `rdb`
+    or `both` saving maxmemory at 100 MB/s, and a margin"""
 
 
 class MemoryArgs(TypedDict, total=False):
     """Memory of one data node; the container's limit is derived from it."""
 
     maxmemory: int | str
-    """data limit of one node, for example 256mb"""
+    """data limit of one node, for example `256mb`. No string can be longer (`proto-max-bulk-len`), so that one wrong offset
+    in `SETBIT` does not end the server"""
     eviction: Literal["noeviction", "allkeys-lru", "allkeys-lfu", "allkeys-lrm", "allkeys-random", "volatile-lru", "volatile-lfu", "volatile-lrm", "volatile-random", "volatile-ttl"]
-    """which keys are evicted when maxmemory is reached"""
+    """which keys are evicted at maxmemory. `noeviction` refuses writes instead, `allkeys-*` suits caches, and `volatile-*`
+    data in which every key has an expiry. `*-lrm` needs Redis 8.6"""
     client_buffers: int | str | None
-    """unread replies and unfinished requests of all clients together, beyond which the largest is disconnected; default:
-    what the container has room for, at most half of maxmemory"""
+    """unread replies and unfinished requests of all clients together. Beyond it the server disconnects the largest client,
+    and also one that holds a quarter of it for a minute. Raise it for very large values; default: half of what the container
+    has beyond maxmemory, at most half of maxmemory"""
     pubsub_buffer: int | str | None
-    """unread messages at which one subscriber is disconnected; default 32mb"""
+    """unread messages at which one subscriber is disconnected; default: `32mb`"""
     copy_on_write_headroom: float
-    """share of maxmemory kept free for a snapshot under writes (61 % measured)"""
+    """share of maxmemory kept free for the pages that are copied when clients write during a snapshot"""
 
 
 class PagerDutyArgs(TypedDict, total=False):
@@ -217,21 +232,22 @@ class MonitoringSettingsArgs(TypedDict, total=False):
     """Where alerts go. They are always on the live page."""
 
     webhook: str | None
-    """address that gets every alert as JSON, in the format of Alertmanager"""
+    """address that gets every alert as JSON, in the format of Alertmanager. One of Slack or Discord is recognised, and gets
+    their format"""
     email: EmailArgs | None
     """send alerts by e-mail"""
     slack: str | None
     """address of an incoming webhook of Slack"""
     teams: str | None
-    """address of a workflow of Microsoft Teams"""
+    """address of a Microsoft Teams workflow that posts webhook requests to a channel"""
     discord: str | None
-    """address of a webhook of Discord"""
+    """address of a Discord channel's webhook"""
     pagerduty: PagerDutyArgs | None
     """open incidents in PagerDuty"""
     telegram: TelegramArgs | None
     """send alerts to a Telegram chat"""
     alertmanager: Mapping[str, object] | None
-    """any other receivers, in Alertmanager's syntax: {opsgenie_configs: [{api_key: KEY}]}"""
+    """any other receivers, in Alertmanager's syntax: `{opsgenie_configs: [{api_key: KEY}]}`"""
     heartbeat: str | None
     """address of a dead man's switch, which gets a request every minute while monitoring works"""
 
@@ -240,45 +256,53 @@ class NetworkArgs(TypedDict, total=False):
     """Where nodes are reachable; by default each stack gets its own subnet and block of ports."""
 
     subnet: str | None
-    """IPv4 subnet of the stack's network, /24 or larger, for example 10.50.0.0/24"""
+    """private IPv4 subnet of the stack's network, /16 to /24 (with `hosts` to /23), for example `10.50.0.0/24`; default: a
+    free `10.213.N.0/24`, with `hosts` a /23"""
     publish: bool
     """publish each node on a port of the Docker host"""
     address: str
-    """address of the Docker host on which ports are published; others than loopback need TLS"""
+    """address of the Docker host on which ports are published; any other than loopback needs `tls: required`"""
     port_base: int | None
-    """published port = port_base + last part of the address; with TLS, 120 more from the 25th shard on"""
+    """a node's published port is this plus the last part of its address; with TLS, 120 more from the 25th shard on; default:
+    a free block of 256 ports from 13000 on"""
     announce: str | None
-    """cluster only: localhost or a DNS name of the Docker host, to which nodes redirect their clients"""
+    """cluster only: `localhost`, or a DNS name or address of the Docker host. Nodes redirect clients there, so that programs
+    outside Docker need no address map"""
 
 
 class RdbArgs(TypedDict, total=False):
     save: Sequence[Sequence[int]]
-    """save points as [seconds, changes]: snapshot after that time if there were that many changes"""
+    """save points as [seconds, changes]: a snapshot is taken after that time if there were that many changes"""
 
 
 class PersistenceArgs(TypedDict, total=False):
-    """What survives a restart."""
+    """What each data node writes to its volume."""
 
     policy: Literal["none", "rdb", "aof", "both"]
-    """none, snapshots, append-only file, or both"""
+    """`rdb` takes snapshots, and `aof` keeps an append-only file. With `none` the data is gone when all nodes stop, so
+    `down` requires `--data delete`"""
     aof: AofArgs
     rdb: RdbArgs
 
 
 class ReplicationArgs(TypedDict, total=False):
-    """How replicas follow their primary."""
+    """Buffers for replicas, and when a primary without them stops accepting writes."""
 
     backlog: int | str
-    """how much a replica may miss and still catch up without a full resync; default 64mb, or a quarter of a maxmemory below
-    128mb"""
+    """how much a replica may miss and still catch up without a full resync: write rate · tolerated outage. It counts against
+    maxmemory, so more than half of that is refused, and more than a quarter gives a warning. A node without replicas uses at
+    most 1 MB; default: `64mb`, or a quarter of a maxmemory below `128mb`"""
     replica_buffer: int | str
-    """unsent replication data at which a slow replica is disconnected"""
+    """unsent data at which a slow replica is disconnected; 0 would mean no limit, and is refused"""
     min_replicas_to_write: int
-    """a primary with fewer live replicas refuses writes; default 0 (sentinel with 2 or more replicas: 1)"""
+    """a primary with fewer live replicas refuses writes. If it equals `replicas`, writes stop whenever one is away; default:
+    `0`, or 1 under Sentinel with 2 or more replicas"""
     max_lag_seconds: int | str
-    """a replica that is silent for longer does not count; default 5, with sentinel at most down_after_seconds"""
+    """a replica that is silent for longer does not count as live. Replicas report once a second, so use 2 or more; default:
+    `5`, or under Sentinel a shorter `down_after_seconds`, but at least 2"""
     diskless_sync_delay_seconds: int | str
-    """wait for more replicas before a full resync starts"""
+    """how long a full resync waits for more replicas. The server's own default of 5 s can stop writes for seconds in a
+    rolling replacement"""
 
 
 class RestoreFromArgs(TypedDict, total=False):
@@ -287,18 +311,18 @@ class RestoreFromArgs(TypedDict, total=False):
     stack: Required[str]
     """the stack that made the backup, for example cluster"""
     backup: str
-    """which backup: latest, a name, or the beginning of a name"""
+    """which backup: `latest`, a name, or the beginning of a name"""
     repository: str
-    """its repository, as in backup.repository of that stack"""
+    """as `backup.repository` of that stack; its password comes from the volume `redis-STACK-backup`"""
 
 
 class RotationSettingsArgs(TypedDict, total=False):
     """Nothing is replaced by itself: a schedule has to run `redis-topologies rotate --if-due`."""
 
     passwords: str | None
-    """replace passwords that are older, for example 90d"""
+    """replace passwords that are older, for example `90d`"""
     certificates: str | None
-    """replace certificates that are older; `up` does it before they expire"""
+    """replace the nodes' certificates when they are older; `up` also renews those that expire soon"""
     ca: str | None
     """replace a certificate authority that is older and was made by `up`"""
     grace: str
@@ -309,11 +333,12 @@ class SentinelArgs(TypedDict, total=False):
     """The sentinels that watch a replicated primary."""
 
     count: int
-    """number of sentinels"""
+    """number of sentinels; use 3 or 5. An even number tolerates no more failures than one less"""
     quorum: int
-    """sentinels that must agree that the primary is down; default: a majority"""
+    """sentinels that must agree that the primary is down, at most `count`. Less than a majority lets a few with a broken
+    network fail over a healthy primary; default: a majority"""
     down_after_seconds: float | str
-    """silence after which a node counts as down"""
+    """silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover"""
     failover_timeout_seconds: int | str
     """half the time after which sentinels that could not agree retry a failover"""
     service: str
@@ -324,10 +349,11 @@ class TlsSettingsArgs(TypedDict, total=False):
     """Encryption of a stack. With `preferred`, both kinds of port are open, so that applications can change one by one."""
 
     mode: Literal["off", "preferred", "required"]
-    """off, preferred (plaintext is accepted too) or required"""
+    """`preferred` opens ports for TLS beside the plain ones; `required` closes the plain ones, and nodes use TLS among
+    themselves"""
     ca: str | None
-    """folder with an authority of your own (ca.crt) and its key (ca.key), or certificates that it has issued; default: one
-    that `up` creates for the stack"""
+    """folder with a certificate authority of your own: `ca.crt`, and its key `ca.key` or the certificates that it has
+    issued; default: one that `up` creates for the stack"""
 
 
 class CommonArgs(TypedDict, total=False):
@@ -339,12 +365,15 @@ class CommonArgs(TypedDict, total=False):
     persistence: PersistenceArgs | Literal["none", "rdb", "aof", "both"]
     """a section, or only its policy"""
     restart: Literal["immediate", "after-failover", "never"] | None
-    """when a node that died restarts; default: the fastest way that loses no replicated data"""
+    """when a node that died restarts: at once, as a replica after the failover, or only at the next `up`. Without an append-
+    only file, a primary that restarts before a replica is promoted has old data or none, and its replicas copy that within a
+    second, in every topology and with every check green. So `immediate` is then refused, and with `never` the primary waits
+    until you promote a replica; default: the fastest that loses no replicated data"""
     network: NetworkArgs
     hosts: Mapping[str, HostArgs]
     """machines on which the nodes are spread, by name; default: all on one Docker engine"""
     tls: TlsSettingsArgs | Literal["off", "preferred", "required"]
-    """encryption: off, preferred (plaintext is accepted too) or required"""
+    """encryption: `off`, `preferred` (plaintext is accepted too) or `required`"""
     rotation: RotationSettingsArgs
     limits: LimitsArgs
     data: DataArgs
@@ -352,15 +381,21 @@ class CommonArgs(TypedDict, total=False):
     objectives: ObjectivesArgs
     backup: BackupSettingsArgs
     monitoring: MonitoringSettingsArgs | None
-    """metrics, alerts and a live page; {} turns them on"""
+    """`{}` turns on metrics, alerts and a live page"""
     restore_from: RestoreFromArgs | None
     """the backup that a new stack gets its data from"""
     password_only_login: bool
-    """also accept the password of `app` without a user name, as in redis://:PASSWORD@host"""
+    """also accept the password of `app` without a user name, as in `redis://:PASSWORD@host`"""
     users: Mapping[str, str]
-    """further users: name and ACL rules in Redis's own syntax; passwords are generated"""
+    """further users by name, with rights in Redis's ACL syntax; passwords are generated. Quote the rules, because YAML gives
+    `&`, `%` and `*` another meaning. Most clients need `+@connection`, and those of a cluster also `+cluster|slots
+    +cluster|shards`. Under Sentinel, these users may ask the sentinels for the primary. Name their channels there: sentinels
+    believe every message on `__sentinel__:hello`, so rules that may publish on it get a warning and fail `verify`. `up`
+    adds, changes and removes users without a restart, and `drift` reports changes by hand"""
     parameters: Mapping[str, bool | int | float | str]
-    """further server parameters, checked against the engine version"""
+    """further server parameters for every data node, by their names and in the syntax of redis.conf. They are checked
+    against the engine version, with a warning if it is not on record. Those that belong to a field or to the toolkit
+    (`maxmemory`, `appendonly`, `port`, `dir`, passwords, …) are refused, with the field to use"""
 
 
 class StandaloneTopologyArgs(CommonArgs, total=False):
@@ -371,9 +406,10 @@ class ReplicationTopologyArgs(CommonArgs, total=False):
     """Arguments of Replication."""
 
     endpoint: EndpointSettingsArgs | None
-    """one address that always leads to the primary; {} turns it on"""
+    """`{}` gives a sentinel or replication stack one address that always leads to the primary"""
     replicas: int | None
-    """replicas of each primary; default 2 (cluster: 1, standalone: 0)"""
+    """replicas of each primary. A cluster with 0 does not serve the slots of a failed node until it is back; default: `2`,
+    in a cluster 1, standalone 0"""
     replication: ReplicationArgs
 
 
@@ -382,9 +418,10 @@ class SentinelTopologyArgs(CommonArgs, total=False):
 
     sentinel: SentinelArgs
     endpoint: EndpointSettingsArgs | None
-    """one address that always leads to the primary; {} turns it on"""
+    """`{}` gives a sentinel or replication stack one address that always leads to the primary"""
     replicas: int | None
-    """replicas of each primary; default 2 (cluster: 1, standalone: 0)"""
+    """replicas of each primary. A cluster with 0 does not serve the slots of a failed node until it is back; default: `2`,
+    in a cluster 1, standalone 0"""
     replication: ReplicationArgs
 
 
@@ -392,8 +429,9 @@ class ClusterTopologyArgs(CommonArgs, total=False):
     """Arguments of Cluster."""
 
     shards: int | None
-    """cluster only: number of shards; default 3"""
+    """cluster only: number of shards. Fewer than 3 primaries have no majority to agree that one failed; default: `3`"""
     cluster: ClusterArgs
     replicas: int | None
-    """replicas of each primary; default 2 (cluster: 1, standalone: 0)"""
+    """replicas of each primary. A cluster with 0 does not serve the slots of a failed node until it is back; default: `2`,
+    in a cluster 1, standalone 0"""
     replication: ReplicationArgs

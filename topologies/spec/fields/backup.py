@@ -99,10 +99,12 @@ class Retention(_Section):
     """Which backups are kept: those that at least one rule keeps, and always the last one that was verified."""
 
     last: int = Field(7, ge=1, le=10_000, description="number of newest backups")
-    hourly: int = Field(0, ge=0, le=10_000, description="the last backup of each hour, for this number of hours")
-    daily: int = Field(7, ge=0, le=10_000, description="the last backup of each day, for this number of days")
-    weekly: int = Field(4, ge=0, le=10_000, description="the last backup of each ISO week, for this number of weeks")
-    monthly: int = Field(6, ge=0, le=10_000, description="the last backup of each month, for this number of months")
+    hourly: int = Field(0, ge=0, le=10_000, description="the last backup of each hour, for this number of hours with a backup")
+    daily: int = Field(7, ge=0, le=10_000, description="the last backup of each day, for this number of days with a backup")
+    weekly: int = Field(
+        4, ge=0, le=10_000, description="the last backup of each ISO week, for this number of weeks with a backup"
+    )
+    monthly: int = Field(6, ge=0, le=10_000, description="the last backup of each month, for this number of months with a backup")
     window_hours: int = Field(0, ge=0, le=87_600, description="every backup of the last hours, and the one before them")
     point_in_time_hours: int = Field(168, ge=1, le=87_600, description="how far back point-in-time recovery reaches")
 
@@ -123,27 +125,38 @@ class BackupObjectives(_Section):
         None,
         gt=0,
         allow_inf_nan=False,
-        description="maximum age of the last successful rehearsal; default: not checked",
+        description="maximum age of the last successful rehearsal; older is a problem in `status`; default: not checked",
     )
     lag_seconds: float = Field(
-        15, gt=0, allow_inf_nan=False, description="with point_in_time: maximum lag of the archive in the repository"
+        15,
+        gt=0,
+        allow_inf_nan=False,
+        description="with `point_in_time`: maximum lag of the archive in the repository; more is a problem in `status`",
     )
 
 
 class BackupSettings(_Section):
     """Backups of one stack. Without a schedule they are made by command only."""
 
-    schedule: Cron | None = Field(None, description="cron expression for backups; default: only by command")
-    time_zone: str = Field("UTC", description="time zone of the schedules and of days, weeks, months")
+    schedule: Cron | None = Field(
+        None, description="cron expression for backups, for example `0 3 * * *`; default: only by `backup create`"
+    )
+    time_zone: str = Field("UTC", description="time zone of the schedules, and of the days, weeks and months of the retention")
     rehearsal: Cron | None = Field(
-        None, description="cron expression for rehearsals by `redis-topologies backup rehearse --if-due`"
+        None,
+        description="cron expression for rehearsals. Call `backup rehearse --if-due` regularly, for example every hour, on the "
+        "machine that runs Pulumi",
     )
     repository: RepositoryLocation = Field(
         VOLUME,
-        description="volume (a Docker volume of the stack's own), a path of its host, s3:…, rest:…, sftp:…, azure:… or b2:…",
+        description="`volume` (a Docker volume of the stack, which `down` leaves alone), an absolute path on the Docker host, "
+        "or a remote one as restic writes it: `s3:…`, `rest:…`, `sftp:…`, `azure:…`, `b2:…`. It must hold no password: store "
+        "that with `backup secret`",
     )
     ca: Certificates | None = Field(
-        None, description="PEM file with the certificates of a private CA that signed the one of the repository's server"
+        None,
+        description="PEM file with the certificates of a private CA, or a self-signed one, for a `rest:https:` or `s3:https:` "
+        "repository. The path is absolute or relative to the project's folder. It replaces the system's CAs",
     )
     source: Literal["replica", "primary"] = Field(
         "replica", description="which node of a shard is read; without a replica in sync it is the primary"
@@ -155,11 +168,12 @@ class BackupSettings(_Section):
         0,
         ge=0,
         le=60_000,
-        description="longest pause of writes to back up all shards at the same moment; 0: no pause",
+        description="longest pause of writes to back up all shards at the same moment. With 0 there is no pause, and the "
+        "manifest states the skew",
     )
     rate_limit: Annotated[Bytes, Field(ge=MIB)] | None = Field(
         None,
-        description="read limit per second for all shards together, for example 40mb; default: no limit",
+        description="read limit per second for all shards together, for example `40mb`; default: no limit",
     )
     point_in_time: bool = Field(
         False, description="archive every write continuously, so that any second can be restored; needs append-only files"

@@ -35,16 +35,19 @@ class EngineSpec(BaseModel):
     version: str = Field(
         default_factory=lambda data: UNRECORDED_VERSIONS[data.get("name", "redis")],
         pattern=r"^[1-9]\d{0,2}\.(0|[1-9]\d{0,2})$",
-        description="major.minor; default: what the stack has, and for a new one the newest tested version that can be had",
+        description="major.minor, or a major version for its newest tested one; the inventory has the exact version; default: "
+        "what the stack has, and for a new one the newest tested that can be pulled or built",
     )
     image: str | None = Field(
-        None, description="any other image, pulled when missing; default: the official one, else one built from packages"
+        None,
+        description="any other image, pulled when missing. Name a version or digest, because `latest` changes under a running "
+        "stack; default: the official one, else one built from packages",
     )
-    user: str | None = Field(None, description="user in the image that runs the server; default: the engine's name")
+    user: str | None = Field(None, description="user in the image that runs the server, never root; default: the engine's name")
     modules: Modules = Field(
         None,
-        description="all, none, or a list of the image's modules (json, search) and of paths with arguments; "
-        "default: what the stack has, and for a new one all that its image loads by itself",
+        description="`all`, `none`, or a list of the image's modules (`json`, `search`) and of paths, with arguments; default: "
+        "what the stack has, and for a new one all that its image loads by itself",
     )
 
     _major: str = PrivateAttr("")

@@ -53,7 +53,7 @@ class Email(_Section):
 
     to: str = Field(pattern="@", description="who gets the alerts")
     sender: str = Field(pattern="@", description="the sender's address")
-    server: str = Field(pattern=r"^[^:/]+:\d+$", description="mail server and port, for example smtp.example.com:587")
+    server: str = Field(pattern=r"^[^:/]+:\d+$", description="mail server and port, for example `smtp.example.com:587`")
     username: str | None = Field(None, description="login at the mail server; none without it")
     password: SecretStr | None = Field(None, description="its password")
     ca: str | None = Field(None, description="certificate of the authority of a mail server of your own, in PEM form")
@@ -77,15 +77,21 @@ class Telegram(_Section):
 class MonitoringSettings(_Section):
     """Where alerts go. They are always on the live page."""
 
-    webhook: Address | None = Field(None, description="address that gets every alert as JSON, in the format of Alertmanager")
+    webhook: Address | None = Field(
+        None,
+        description="address that gets every alert as JSON, in the format of Alertmanager. One of Slack or Discord is "
+        "recognised, and gets their format",
+    )
     email: Email | None = Field(None, description="send alerts by e-mail")
     slack: Address | None = Field(None, description="address of an incoming webhook of Slack")
-    teams: Address | None = Field(None, description="address of a workflow of Microsoft Teams")
-    discord: Address | None = Field(None, description="address of a webhook of Discord")
+    teams: Address | None = Field(
+        None, description="address of a Microsoft Teams workflow that posts webhook requests to a channel"
+    )
+    discord: Address | None = Field(None, description="address of a Discord channel's webhook")
     pagerduty: PagerDuty | None = Field(None, description="open incidents in PagerDuty")
     telegram: Telegram | None = Field(None, description="send alerts to a Telegram chat")
     alertmanager: dict[str, Any] | None = Field(
-        None, repr=False, description="any other receivers, in Alertmanager's syntax: {opsgenie_configs: [{api_key: KEY}]}"
+        None, repr=False, description="any other receivers, in Alertmanager's syntax: `{opsgenie_configs: [{api_key: KEY}]}`"
     )
     heartbeat: Address | None = Field(
         None, description="address of a dead man's switch, which gets a request every minute while monitoring works"

@@ -10,9 +10,9 @@ class RotationSettings(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
 
-    passwords: Duration | None = Field(None, description="replace passwords that are older, for example 90d")
+    passwords: Duration | None = Field(None, description="replace passwords that are older, for example `90d`")
     certificates: Duration | None = Field(
-        None, description="replace certificates that are older; `up` does it before they expire"
+        None, description="replace the nodes' certificates when they are older; `up` also renews those that expire soon"
     )
     ca: Duration | None = Field(None, description="replace a certificate authority that is older and was made by `up`")
     grace: Duration = Field("1h", description="how long old passwords and authorities stay valid beside the new ones")

@@ -50,80 +50,123 @@ class _Model(BaseModel):
 
 
 class MemorySpec(_Model):
-    """Memory of one data node; the container's limit is derived from it."""
+    """Memory of one data node; the container's limit is derived from it.
 
-    maxmemory: Bytes = Field(256 * 1024**2, description="data limit of one node, for example 256mb")
-    eviction: Eviction = Field("noeviction", description="which keys are evicted when maxmemory is reached")
+    That limit is maxmemory · (1 + headroom) + backlog + replica buffer (with replicas) + 32 MiB (with an append-only file) + 64
+    MiB. Client buffers fit into it; if you raise them, it grows with them.
+
+    No setting limits what a Lua script builds for itself, so a script can get its server killed by the kernel. A replica then
+    takes over, or the node restarts from its files. Allow more memory for large scripts, or deny scripts to a user with the
+    rule `-@scripting`.
+    """
+
+    maxmemory: Bytes = Field(
+        256 * 1024**2,
+        description="data limit of one node, for example `256mb`. No string can be longer (`proto-max-bulk-len`), so that one "
+        "wrong offset in `SETBIT` does not end the server",
+    )
+    eviction: Eviction = Field(
+        "noeviction",
+        description="which keys are evicted at maxmemory. `noeviction` refuses writes instead, `allkeys-*` suits caches, and "
+        "`volatile-*` data in which every key has an expiry. `*-lrm` needs Redis 8.6",
+    )
     client_buffers: ClientBuffer | None = Field(
         None,
-        description="unread replies and unfinished requests of all clients together, beyond which the largest is disconnected; "
-        "default: what the container has room for, at most half of maxmemory",
+        description="unread replies and unfinished requests of all clients together. Beyond it the server disconnects the "
+        "largest client, and also one that holds a quarter of it for a minute. Raise it for very large values; default: half of "
+        "what the container has beyond maxmemory, at most half of maxmemory",
     )
     pubsub_buffer: ClientBuffer | None = Field(
-        None, description="unread messages at which one subscriber is disconnected; default 32mb"
+        None, description="unread messages at which one subscriber is disconnected; default: `32mb`"
     )
     copy_on_write_headroom: float = Field(
         0.6,
         ge=0,
         le=2,
         allow_inf_nan=False,
-        description="share of maxmemory kept free for a snapshot under writes (61 % measured)",
+        description="share of maxmemory kept free for the pages that are copied when clients write during a snapshot",
     )
 
 
 class AofSpec(_Model):
-    fsync: Literal["always", "everysec", "no"] = Field("everysec", description="when the append-only file is synced to disk")
+    fsync: Literal["always", "everysec", "no"] = Field(
+        "everysec",
+        description="when the append-only file is synced to disk, which decides what a power loss takes. A killed server loses "
+        "nothing with `always` and `no`; with `everysec`, writes can wait up to 2 s in its memory while a slow disk finishes a "
+        "sync",
+    )
 
 
 class RdbSpec(_Model):
     save: tuple[SavePoint, ...] = Field(
         ((3600, 1), (300, 100), (60, 10000)),
         strict=False,
-        description="save points as [seconds, changes]: snapshot after that time if there were that many changes",
+        description="save points as [seconds, changes]: a snapshot is taken after that time if there were that many changes",
     )
 
 
 class PersistenceSpec(_Model):
-    """What survives a restart."""
+    """What each data node writes to its volume."""
 
-    policy: Literal["none", "rdb", "aof", "both"] = Field("aof", description="none, snapshots, append-only file, or both")
+    policy: Literal["none", "rdb", "aof", "both"] = Field(
+        "aof",
+        description="`rdb` takes snapshots, and `aof` keeps an append-only file. With `none` the data is gone when all nodes "
+        "stop, so `down` requires `--data delete`",
+    )
     aof: AofSpec = AofSpec()
     rdb: RdbSpec = RdbSpec()
 
 
 class ReplicationSpec(_Model):
-    """How replicas follow their primary."""
+    """Buffers for replicas, and when a primary without them stops accepting writes."""
 
     backlog: Bytes = Field(
         64 * 1024**2,
-        description="how much a replica may miss and still catch up without a full resync; "
-        "default 64mb, or a quarter of a maxmemory below 128mb",
+        description="how much a replica may miss and still catch up without a full resync: write rate · tolerated outage. It "
+        "counts against maxmemory, so more than half of that is refused, and more than a quarter gives a warning. A node "
+        "without replicas uses at most 1 MB; default: `64mb`, or a quarter of a maxmemory below `128mb`",
     )
-    replica_buffer: Bytes = Field(256 * 1024**2, description="unsent replication data at which a slow replica is disconnected")
+    replica_buffer: Bytes = Field(
+        256 * 1024**2, description="unsent data at which a slow replica is disconnected; 0 would mean no limit, and is refused"
+    )
     min_replicas_to_write: int = Field(
         0,
         ge=0,
-        description="a primary with fewer live replicas refuses writes; default 0 (sentinel with 2 or more replicas: 1)",
+        description="a primary with fewer live replicas refuses writes. If it equals `replicas`, writes stop whenever one is "
+        "away; default: `0`, or 1 under Sentinel with 2 or more replicas",
     )
     max_lag_seconds: int = Field(
         DEFAULT_LAG_SECONDS,
         ge=1,
         le=MAX_SECONDS,
-        description="a replica that is silent for longer does not count; default 5, with sentinel at most down_after_seconds",
+        description="a replica that is silent for longer does not count as live. Replicas report once a second, so use 2 or "
+        "more; default: `5`, or under Sentinel a shorter `down_after_seconds`, but at least 2",
     )
-    diskless_sync_delay_seconds: int = Field(0, ge=0, le=60, description="wait for more replicas before a full resync starts")
+    diskless_sync_delay_seconds: int = Field(
+        0,
+        ge=0,
+        le=60,
+        description="how long a full resync waits for more replicas. The server's own default of 5 s can stop writes for "
+        "seconds in a rolling replacement",
+    )
 
 
 class SentinelSpec(_Model):
     """The sentinels that watch a replicated primary."""
 
-    count: int = Field(3, ge=1, le=7, description="number of sentinels")
+    count: int = Field(
+        3, ge=1, le=7, description="number of sentinels; use 3 or 5. An even number tolerates no more failures than one less"
+    )
     quorum: int = Field(
         default_factory=lambda data: data.get("count", 3) // 2 + 1,
         ge=1,
-        description="sentinels that must agree that the primary is down; default: a majority",
+        description="sentinels that must agree that the primary is down, at most `count`. Less than a majority lets a few with "
+        "a broken network fail over a healthy primary; default: a majority",
     )
-    down_after_seconds: Seconds = Field(5, description="silence after which a node counts as down")
+    down_after_seconds: Seconds = Field(
+        5,
+        description="silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover",
+    )
     failover_timeout_seconds: int = Field(
         15, ge=1, le=MAX_SECONDS, description="half the time after which sentinels that could not agree retry a failover"
     )
@@ -133,25 +176,43 @@ class SentinelSpec(_Model):
 class ClusterSpec(_Model):
     """How the nodes of a cluster detect failures."""
 
-    node_timeout_seconds: Seconds = Field(5, description="silence after which a node counts as failing")
-    full_coverage: Flag = Field(False, description="refuse all reads and writes while any slot has no node")
+    node_timeout_seconds: Seconds = Field(
+        5,
+        description="silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover",
+    )
+    full_coverage: Flag = Field(False, description="stop every shard while one is down")
 
 
 class NetworkSpec(_Model):
-    """Where nodes are reachable; by default each stack gets its own subnet and block of ports."""
+    """Where nodes are reachable; by default each stack gets its own subnet and block of ports.
 
-    subnet: str | None = Field(None, description="IPv4 subnet of the stack's network, /24 or larger, for example 10.50.0.0/24")
+    The defaults follow from the stack's name, so they are the same on every machine, unless another stack or network uses them.
+    A declared subnet or port that is in use is refused before anything is created.
+
+    Nodes keep their addresses and ports when you add shards, replicas or sentinels. They also get them back after a `down` that
+    kept the data, unless something else uses them by then.
+    """
+
+    subnet: str | None = Field(
+        None,
+        description="private IPv4 subnet of the stack's network, /16 to /24 (with `hosts` to /23), for example `10.50.0.0/24`; "
+        "default: a free `10.213.N.0/24`, with `hosts` a /23",
+    )
     publish: Flag = Field(True, description="publish each node on a port of the Docker host")
     address: str = Field(
-        "127.0.0.1", description="address of the Docker host on which ports are published; others than loopback need TLS"
+        "127.0.0.1",
+        description="address of the Docker host on which ports are published; any other than loopback needs `tls: required`",
     )
     port_base: int | None = Field(
         None,
         ge=1024,
-        description="published port = port_base + last part of the address; with TLS, 120 more from the 25th shard on",
+        description="a node's published port is this plus the last part of its address; with TLS, 120 more from the 25th shard "
+        "on; default: a free block of 256 ports from 13000 on",
     )
     announce: str | None = Field(
-        None, description="cluster only: localhost or a DNS name of the Docker host, to which nodes redirect their clients"
+        None,
+        description="cluster only: `localhost`, or a DNS name or address of the Docker host. Nodes redirect clients there, so "
+        "that programs outside Docker need no address map",
     )
 
 
@@ -159,15 +220,21 @@ class HostSpec(_Model):
     """A machine with a Docker engine on which nodes run."""
 
     docker: str = Field(
-        pattern=r"^(ssh|tcp|unix)://.", description="its Docker engine: ssh://user@machine, tcp://machine:2376 or unix:///path"
+        pattern=r"^(ssh|tcp|unix)://.",
+        description="its Docker engine: `ssh://user@machine`, `tcp://machine:2376` or `unix:///path`",
     )
-    address: str = Field(description="IPv4 address under which other machines reach it; ports are published there")
-    zone: str | None = Field(None, description="what fails together with it: a rack, a room, a power line")
-    drained: Flag = Field(False, description="have no node on it, for example during maintenance")
+    address: str = Field(
+        description="IPv4 address under which other machines reach it; the ports of its nodes are published there"
+    )
+    zone: str | None = Field(
+        None,
+        description="what fails together with it, such as a rack; copies of a shard are in different zones as far as possible",
+    )
+    drained: Flag = Field(False, description="have no node on it, for example during maintenance; `hosts drain` sets it")
 
 
 class LimitsSpec(_Model):
-    """Limits of one container."""
+    """The resource limits and the stop timeout of each node."""
 
     processes: int = Field(
         4096,
@@ -180,17 +247,21 @@ class LimitsSpec(_Model):
         60,
         ge=20,
         le=MAX_SECONDS,
-        description="time to stop before a node is killed: handover, shutdown-timeout, saving maxmemory at 100 MB/s, margin",
+        description="time to stop before a node is killed. It must cover the handover (6 s), the server's own shutdown (10 s), "
+        "with `rdb` or `both` saving maxmemory at 100 MB/s, and a margin",
     )
 
 
 class DataSpec(_Model):
-    on_destroy: Literal["keep", "delete"] = Field("keep", description="data volumes after `pulumi destroy`")
+    on_destroy: Literal["keep", "delete"] = Field(
+        "keep",
+        description="what `down` and `pulumi destroy` do with data volumes. The next `up` uses kept ones again if they fit",
+    )
     adopt_owner: str | None = Field(None, description="adopt volumes that another Pulumi backend created: its owner id")
 
 
 class ChangeSpec(_Model):
-    """How far a change of a running stack may go."""
+    """Safety and redundancy while `up` changes a running stack."""
 
     accept_loss: Flag = Field(False, description="make changes even if data or a quorum could be lost")
     surge: Flag = Field(False, description="while containers are replaced, each shard has one more replica")
@@ -200,8 +271,10 @@ class RestoreFrom(_Model):
     """The backup that a new stack starts with; it is read once, when the stack is created, and only into an empty one."""
 
     stack: str = Field(pattern=STACK_NAME.pattern, description="the stack that made the backup, for example cluster")
-    backup: str = Field("latest", description="which backup: latest, a name, or the beginning of a name")
-    repository: RepositoryLocation = Field(VOLUME, description="its repository, as in backup.repository of that stack")
+    backup: str = Field("latest", description="which backup: `latest`, a name, or the beginning of a name")
+    repository: RepositoryLocation = Field(
+        VOLUME, description="as `backup.repository` of that stack; its password comes from the volume `redis-STACK-backup`"
+    )
 
 
 ParameterValue = bool | int | float | str
@@ -210,40 +283,69 @@ ParameterValue = bool | int | float | str
 class Spec(_Model):
     """One Redis topology. Every field except `topology` has a default that is meant for production."""
 
-    topology: TopologyName = Field(description="standalone, replication, sentinel or cluster")
+    topology: TopologyName = Field(
+        description="`standalone` is one node. `replication` adds copies for reading, without automatic failover. With "
+        "`sentinel`, sentinels promote a replica when the primary is down. `cluster` divides the keys among shards, each with "
+        "automatic failover"
+    )
     engine: EngineSpec = EngineSpec()
-    shards: int | None = Field(None, ge=1, description="cluster only: number of shards; default 3")
-    replicas: int | None = Field(None, ge=0, le=4, description="replicas of each primary; default 2 (cluster: 1, standalone: 0)")
+    shards: int | None = Field(
+        None,
+        ge=1,
+        description="cluster only: number of shards. Fewer than 3 primaries have no majority to agree that one failed; default: "
+        "`3`",
+    )
+    replicas: int | None = Field(
+        None,
+        ge=0,
+        le=4,
+        description="replicas of each primary. A cluster with 0 does not serve the slots of a failed node until it is back; "
+        "default: `2`, in a cluster 1, standalone 0",
+    )
     memory: MemorySpec = MemorySpec()
     persistence: PersistenceSpec = PersistenceSpec()
     restart: Literal["immediate", "after-failover", "never"] | None = Field(
-        None, description="when a node that died restarts; default: the fastest way that loses no replicated data"
+        None,
+        description="when a node that died restarts: at once, as a replica after the failover, or only at the next `up`. "
+        "Without an append-only file, a primary that restarts before a replica is promoted has old data or none, and its "
+        "replicas copy that within a second, in every topology and with every check green. So `immediate` is then refused, and "
+        "with `never` the primary waits until you promote a replica; default: the fastest that loses no replicated data",
     )
     replication: ReplicationSpec = ReplicationSpec()
     sentinel: SentinelSpec = SentinelSpec()
     cluster: ClusterSpec = ClusterSpec()
     network: NetworkSpec = NetworkSpec()
-    endpoint: EndpointSettings | None = Field(None, description="one address that always leads to the primary; {} turns it on")
+    endpoint: EndpointSettings | None = Field(
+        None, description="`{}` gives a sentinel or replication stack one address that always leads to the primary"
+    )
     hosts: dict[str, HostSpec] = Field(
         default_factory=dict, description="machines on which the nodes are spread, by name; default: all on one Docker engine"
     )
-    tls: Tls = Field(TlsSettings(), description="encryption: off, preferred (plaintext is accepted too) or required")
+    tls: Tls = Field(TlsSettings(), description="encryption: `off`, `preferred` (plaintext is accepted too) or `required`")
     rotation: RotationSettings = RotationSettings()
     limits: LimitsSpec = LimitsSpec()
     data: DataSpec = DataSpec()
     change: ChangeSpec = ChangeSpec()
     objectives: Objectives = Objectives()
     backup: BackupSettings = BackupSettings()
-    monitoring: MonitoringSettings | None = Field(None, description="metrics, alerts and a live page; {} turns them on")
+    monitoring: MonitoringSettings | None = Field(None, description="`{}` turns on metrics, alerts and a live page")
     restore_from: RestoreFrom | None = Field(None, description="the backup that a new stack gets its data from")
     password_only_login: Flag = Field(
-        False, description="also accept the password of `app` without a user name, as in redis://:PASSWORD@host"
+        False, description="also accept the password of `app` without a user name, as in `redis://:PASSWORD@host`"
     )
     users: dict[str, str] = Field(
-        default_factory=dict, description="further users: name and ACL rules in Redis's own syntax; passwords are generated"
+        default_factory=dict,
+        description="further users by name, with rights in Redis's ACL syntax; passwords are generated. Quote the rules, "
+        "because YAML gives `&`, `%` and `*` another meaning. Most clients need `+@connection`, and those of a cluster also "
+        "`+cluster|slots +cluster|shards`. Under Sentinel, these users may ask the sentinels for the primary. Name their "
+        "channels there: sentinels believe every message on `__sentinel__:hello`, so rules that may publish on it get a warning "
+        "and fail `verify`. `up` adds, changes and removes users without a restart, and `drift` reports changes by hand",
     )
     parameters: dict[str, ParameterValue] = Field(
-        default_factory=dict, description="further server parameters, checked against the engine version"
+        default_factory=dict,
+        description="further server parameters for every data node, by their names and in the syntax of redis.conf. They are "
+        "checked against the engine version, with a warning if it is not on record. Those that belong to a field or to the "
+        "toolkit (`maxmemory`, `appendonly`, `port`, `dir`, passwords, …) are refused, with the field to use",
     )
 
     @model_validator(mode="before")

@@ -26,11 +26,15 @@ class TlsSettings(BaseModel):
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
 
-    mode: TlsMode = Field("off", description="off, preferred (plaintext is accepted too) or required")
+    mode: TlsMode = Field(
+        "off",
+        description="`preferred` opens ports for TLS beside the plain ones; `required` closes the plain ones, and nodes use TLS "
+        "among themselves",
+    )
     ca: str | None = Field(
         None,
-        description="folder with an authority of your own (ca.crt) and its key (ca.key), or certificates that it has issued; "
-        "default: one that `up` creates for the stack",
+        description="folder with a certificate authority of your own: `ca.crt`, and its key `ca.key` or the certificates that "
+        "it has issued; default: one that `up` creates for the stack",
     )
 
     @property
