@@ -48,6 +48,7 @@ func connect() (redis.UniversalClient, error) {
 	if os.Getenv("PLACE") == "host" {
 		side = to.Host // on the machine where the nodes' ports are published
 	}
+	// The dialer checks certificates, but only TLSConfig makes a cluster client take the nodes' TLS ports.
 	encryption := verified(to.CA)
 	options := &redis.UniversalOptions{
 		Username: to.Username, Password: to.Password,
@@ -59,7 +60,7 @@ func connect() (redis.UniversalClient, error) {
 	case "cluster":
 		options.Addrs, options.MaxRedirects = texts(side.StartupNodes), untilTheContextEnds
 		cluster := options.Cluster()
-		cluster.ClusterStateReloadInterval = time.Second // a dead node does not say who took over
+		cluster.ClusterStateReloadInterval = time.Second // a dead node does not say who took over; the default is a minute
 		return redis.NewClusterClient(cluster), nil
 	case "sentinel":
 		options.Addrs, options.MasterName = texts(side.Sentinels), side.Service

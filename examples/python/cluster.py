@@ -1,4 +1,7 @@
-"""Any node knows which node serves which slots, and redirects a client that asks the wrong one."""
+"""Any node knows which node serves which slots, and redirects a client that asks the wrong one.
+
+redis-py reads the slot map again after such a redirect, and after a lost connection.
+"""
 
 from functools import cache
 

@@ -51,7 +51,7 @@ def patiently(call: Callable[[], T], seconds: float = timing["patience_seconds"]
     while True:
         try:
             return call()
-        except (redis.RedisError, RedisClusterException) as error:
+        except (redis.RedisError, RedisClusterException) as error:  # the second is no RedisError: no node of a cluster answers
             if not is_temporary(error) or time.monotonic() >= deadline:
                 raise
         time.sleep(random.uniform(0.05, 0.25))  # noqa: S311 - so that not all clients return at the same moment

@@ -1,4 +1,4 @@
-"""The client asks the sentinels for the primary whenever it opens a connection."""
+"""The client asks the sentinels for the primary whenever it opens a connection, and closes one that answers READONLY."""
 
 from typing import Any
 

@@ -15,6 +15,8 @@ const primary = new Redis({
   sentinelRetryStrategy: () => 200, // milliseconds until the sentinels are asked again when none knew a primary
   reconnectOnError: (error) => error.message.startsWith("READONLY"), // a primary that was replaced: the sentinels are asked anew
   natMap: addressMap,
+  // Leave failoverDetector off: in ioredis 6.0.0, a message that arrives while a connection is being opened closes the client for
+  // good ("Connection is closed.").
 });
 primary.on("error", () => {}); // each call tells its own error
 

@@ -8,6 +8,7 @@ const cluster = createCluster({
   defaults: options,
   nodeAddressMap: addressMap,
   // A dead node corrects nobody: while its connection is being opened again, another one is asked, after so many milliseconds.
+  // The option needs node-redis 6; its default is 5 s.
   topologyRefreshOnReconnectionAttemptStrategy: 500,
 });
 cluster.on("error", () => {}); // each call tells its own error

@@ -3,7 +3,7 @@ import { commandMs, connectMs, login, tls } from "../common.mjs";
 
 export const options = {
   ...login,
-  disableOfflineQueue: true, // without a connection a call fails at once, and `patiently` does it again
+  disableOfflineQueue: true, // without a connection a call fails at once and `patiently` repeats it; the queue has no timeout
   pingInterval: commandMs / 2, // an idle connection shows that it lives …
   socket: {
     ...(tls && { tls: true, ...tls }),

@@ -38,7 +38,7 @@ func main() {
 		SentinelUsername: to.Username, SentinelPassword: to.Password,
 		Username: to.Username, Password: to.Password,
 		DialTimeout: time.Second, ReadTimeout: 2 * time.Second,
-		// Together longer than a failover: about 100 tries, 0.25 s apart.
+		// Together longer than a failover: about 100 tries, 0.25 s apart. The default of 3 is over in a moment.
 		MaxRetries: 100, MinRetryBackoff: 50 * time.Millisecond, MaxRetryBackoff: 250 * time.Millisecond,
 	})
 
