@@ -63,7 +63,6 @@ nav:
   - Prove it:
       - Drills: guide/drills.md
       - Verify, and find drift: guide/verify.md
-      - Drift: guide/drift.md
   - Reference:
       - Spec: guide/spec.md
       - Commands: commands.md
