@@ -1,4 +1,4 @@
-"""The definition of digests, and their comparison. Pure; the hashes of keys are computed on the servers by digest.lua.
+"""The definition of digests, and their comparison. Pure; the hashes of keys are computed by digest.lua and short_strings.py.
 
 Definition. `frame(x)` is the length of x in decimal, a colon, and x; H is SHA-1, read as a number. The hash of a key is
 
@@ -34,6 +34,7 @@ Catalogues keep digests, so the hash of a key may change only with a new `DEFINI
 """
 
 import hashlib
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -113,7 +114,7 @@ def add_by_letter(first: Mapping[str, Part], second: Mapping[str, Part]) -> dict
 
 def letter_of(expiry_ms: int, boundaries_ms: Sequence[int]) -> str:
     """The letter of the part for this expiry, as in digest.lua."""
-    return NEVER if expiry_ms < 0 else chr(ord("A") + sum(1 for boundary in boundaries_ms if boundary <= expiry_ms))
+    return NEVER if expiry_ms < 0 else chr(ord("A") + bisect_right(boundaries_ms, expiry_ms))
 
 
 def end_of(expiry_ms: int, lasting: bool, longest_ms: int) -> int:

@@ -21,6 +21,7 @@ import redis
 from docker.errors import DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
 
+from topologies.data.pipeline import Pipeline
 from topologies.data.scratch_content import (
     AOF_FOLDER,
     AOF_MANIFEST,
@@ -105,6 +106,7 @@ class ScratchConnection:
             self._connection: Any = client.connection_pool.get_connection()
         except redis.RedisError as error:
             raise self._unreachable(error) from None
+        self.pipeline = Pipeline(self._connection, name)
 
     def ask(self, *command: str | bytes | int) -> Any:
         """The reply; raises Refused with the server's own error, Unreachable when it is gone."""

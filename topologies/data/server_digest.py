@@ -4,6 +4,7 @@ Each call ends after `CALL_MS`, so that clients hardly wait. The memory that thi
 """
 
 import hashlib
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -25,6 +26,8 @@ from topologies.data.digest import (
     letter_of,
     sum_records,
 )
+from topologies.data.pipeline import Pipeline
+from topologies.data.short_strings import scan_steps
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
 
@@ -40,6 +43,8 @@ CALL_MS = 1
 """Processor time of the server for one call, during which its clients wait. A single element is always read as a whole."""
 UNSHARED_CALL_MS = 100
 """For a server that has no clients."""
+_FETCHING = threading.Semaphore(3)
+"""Readers that fetch strings share the one CPU of Python's interpreter. For further ones, their server's script is faster."""
 LARGE_PART_BYTES = 131_072
 MOST_ELEMENTS = 500
 CHUNKS_PER_CALL = 4
@@ -113,11 +118,16 @@ class _Keys:
 class DigestReader:
     """Reads the digest of one server through `ask`, whose connection nobody else may use meanwhile.
 
-    The connection may be in any database, and is left in database 0.
+    The connection may be in any database, and is left in database 0. With its `pipeline`, `read` fetches short strings and
+    hashes them here: that is faster for a server without clients that is on this machine.
     """
 
-    def __init__(self, ask: Ask, boundaries_ms: tuple[int, ...], watch: Watch = lambda _: None, call_ms: int = CALL_MS) -> None:
+    def __init__(
+        self, ask: Ask, boundaries_ms: tuple[int, ...], watch: Watch = lambda _: None, call_ms: int = CALL_MS,
+        pipeline: Pipeline | None = None,
+    ) -> None:  # fmt: skip
         self._ask = ask
+        self._pipeline = pipeline
         self._call_ms = call_ms
         self._boundaries_ms = boundaries_ms
         self._watch = watch
@@ -149,9 +159,7 @@ class DigestReader:
         began, read = self._now_ms(), _Keys()
         for number, names in keys.items():
             self._select(number)
-            for start in range(0, len(names), KEYS_PER_CALL):
-                _, *found = self._run("keys", *names[start : start + KEYS_PER_CALL])
-                self._add_found(found, read)
+            self._add_named(names, read)
         return self._finish(read, began)
 
     def _finish(self, keys: _Keys, began_ms: int) -> Digest:
@@ -222,12 +230,30 @@ class DigestReader:
 
     def _scan(self) -> tuple[_Keys, int]:
         """All keys of the database, and their number."""
+        if self._pipeline is not None and _FETCHING.acquire(blocking=False):
+            try:
+                return self._scan_fetching(self._pipeline)
+            finally:
+                _FETCHING.release()
         cursor, keys = b"0", _Keys()
         while True:
             cursor, *found = self._run("scan", cursor)
             self._add_found(found, keys)
             if cursor == b"0":
                 return keys, keys_in(keys.parts)
+
+    def _scan_fetching(self, pipeline: Pipeline) -> tuple[_Keys, int]:
+        keys = _Keys()
+        for step in scan_steps(pipeline, self._database, self._boundaries_ms):
+            keys.add(_Keys(step.parts))
+            self._watch(keys_in(step.parts))
+            self._add_named(step.other_keys, keys)
+        return keys, keys_in(keys.parts)
+
+    def _add_named(self, names: Sequence[bytes], keys: _Keys) -> None:
+        for start in range(0, len(names), KEYS_PER_CALL):
+            _, *found = self._run("keys", *names[start : start + KEYS_PER_CALL])
+            self._add_found(found, keys)
 
     def _add_found(self, found: list[Any], keys: _Keys) -> None:
         """Add what a call has found, and read the keys that it left over."""

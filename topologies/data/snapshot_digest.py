@@ -15,7 +15,7 @@ def digest_scratch(scratch: ScratchServer, boundaries_ms: tuple[int, ...] | None
     session = scratch.connect()
     try:
         boundaries = boundaries_ms or boundaries_from(time.time_ns() // 1_000_000)
-        return DigestReader(session.ask, boundaries, watch, UNSHARED_CALL_MS).read()
+        return DigestReader(session.ask, boundaries, watch, UNSHARED_CALL_MS, session.pipeline).read()
     finally:
         session.close()
 

@@ -11,6 +11,7 @@ from operator import add
 from typing import Literal
 
 from topologies.data.digest import Digest, boundaries_from
+from topologies.data.pipeline import Pipeline
 from topologies.data.server_digest import CALL_MS, UNSHARED_CALL_MS, DigestReader, Watch
 from topologies.errors import Undetermined, Unreachable
 from topologies.health.observation import Observation, look
@@ -41,6 +42,12 @@ class StackDigest:
     @property
     def libraries_differ(self) -> bool:
         return len({digest.libraries for digest in self.nodes.values()}) > 1
+
+
+class _PipelinedLink(KeyLink):
+    def pipeline(self) -> Pipeline:
+        """Call it after the first command, which chooses the connection."""
+        return Pipeline(self._connection, self.node.name)
 
 
 def digest_stack(
@@ -74,13 +81,15 @@ def digest_stack(
         link.ensure_ours()
         if source == "replica" and access.inventory.topology == "cluster":
             link.ask("READONLY")
-        reader = DigestReader(link.ask, boundaries, on_progress, CALL_MS if gently else UNSHARED_CALL_MS)
+        pipeline = link.pipeline() if not gently and link.node.host == LOOPBACK else None
+        reader = DigestReader(link.ask, boundaries, on_progress, CALL_MS if gently else UNSHARED_CALL_MS, pipeline)
         readers.append(reader)
         return reader.read()
 
-    links = {name: KeyLink(access, access.inventory.node(name)) for name in names}
+    nodes = [access.inventory.node(name) for name in names]
+    links = {node.name: _PipelinedLink(access, node) for node in nodes}
     try:
-        at_once = width([access.inventory.node(name) for name in names], os.cpu_count() or 1) if gently else len(names)
+        at_once = width(nodes, os.cpu_count() or 1) if gently else len(names)
         with ThreadPoolExecutor(at_once, thread_name_prefix="digest") as pool:
             try:
                 digests = dict(zip(names, pool.map(read, names), strict=True))

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from redis.exceptions import ResponseError
 
-from tests.digest_reference import Hash, Stream, Value, reference
+from tests.digest_reference import CHUNK, Hash, Stream, Value, reference
 from tests.live.harness import engine, fresh_name
 from tests.live.snapshots import DATA, HOUR_MS, LARGE, LIBRARY, NOW_MS, SMALL, client, fetch, write, write_stream
 from topologies.data.digest import Digest, boundaries_from, compare
@@ -58,7 +58,10 @@ def named(flat: list[Any]) -> dict[bytes, Any]:
 
 
 def digest(server: ScratchServer) -> Digest:
-    return digest_scratch(server, BOUNDARIES)
+    """Every test holds both ways against each other: short strings hashed here, and by the script."""
+    found = digest_scratch(server, BOUNDARIES)
+    assert found.parts == server.ask_once(lambda session: DigestReader(session.ask, BOUNDARIES).read()).parts
+    return found
 
 
 def test_a_server_computes_what_the_definition_says(one: ScratchServer) -> None:
@@ -68,6 +71,14 @@ def test_a_server_computes_what_the_definition_says(one: ScratchServer) -> None:
     assert found.all.total == reference(DATA)
     assert found.expiring == sum(1 for _, expiry in DATA.values() if expiry >= 0)
     assert found.changes == found.opaque == 0
+
+
+@pytest.mark.parametrize("expiry_ms", [-1, NOW_MS + 2 * HOUR_MS])
+def test_strings_around_the_size_of_a_chunk_are_hashed_as_the_definition_says(one: ScratchServer, expiry_ms: int) -> None:
+    sizes = (0, 1, CHUNK - 1, CHUNK, CHUNK + 1, *range(2, 1000))
+    data = {b"\r\n\xff %d" % size: (b"\xfe" * size, expiry_ms if size % 3 else -1) for size in sizes}
+    write(client(one), data | {b"number": (b"12345", -1)})
+    assert digest(one).all.total == reference(data | {b"number": (b"12345", -1)})
 
 
 def test_a_vector_set_has_the_same_digest_after_each_load(one: ScratchServer) -> None:
