@@ -11,6 +11,7 @@ A cluster forms in 0.2 to 0.4 s, where `redis-cli --cluster create` takes 2 to 3
 """
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 
@@ -40,6 +41,9 @@ nodes on two processors never end.
 """
 START_SECONDS = 2
 """A primary accepts no clients in this time after its start, whatever the time-out (CLUSTER_WRITABLE_DELAY)."""
+NAME_SECONDS = 0.4
+"""Pause between introductions that are to spread an announced name. A MEET carries no name: it breaks the link between the two
+nodes, and the first ping on the new link does. Sent in every round, it keeps the link broken."""
 SETTLE = "settle"
 
 
@@ -118,7 +122,7 @@ def decide_cluster(observation: Observation, inventory: Inventory, overdue: Over
         return decision(waits=[*waits, *leaving])
     forgotten, former_waits = _forget_former_nodes(members, overdue)
     waits += former_waits
-    actions = (*_node_timeouts(members, overdue), *forgotten, *_introduce(members), *_replicate(members))
+    actions = (*_node_timeouts(members, overdue), *forgotten, *_introduce(members), *_spread_names(members), *_replicate(members))
     if not actions and not members.silent and not former_waits and not any(v.handshakes for v in members.views.values()):
         _refuse_lost_slots(members)
     waits += _unsettled(members, overdue)
@@ -329,7 +333,7 @@ def _introduce(members: _Members) -> Iterator[Action]:
         targets = [target for target in targets if target.address not in view.handshakes]
         targets = _in_turn(targets, members.entries[name], MOST_HANDSHAKES - len(view.handshakes))
         if targets:
-            commands[name] = tuple(("CLUSTER", "MEET", t.address, t.port, *filter(None, [t.bus_port])) for t in targets)
+            commands[name] = tuple(map(_meet, targets))
     newcomers = [name for name in commands if not members.views[name].others]
     text = None
     if newcomers:
@@ -339,6 +343,19 @@ def _introduce(members: _Members) -> Iterator[Action]:
     for name, meets in commands.items():
         yield Action(name, meets, text)
         text = None
+
+
+def _spread_names(members: _Members) -> Iterator[Action]:
+    """Hurry announced names, which regular pings spread within half the node timeout."""
+    for name, view in members.views.items():
+        lines = {other: seen.knows(view.my_id) for other, seen in members.views.items()}
+        unaware = [members.entries[other] for other, line in lines.items() if line and line.hostname != view.me.hostname]
+        for target in _in_turn(unaware, members.entries[name], MOST_HANDSHAKES - len(view.handshakes)):
+            yield Action(name, (_meet(target),), None, NAME_SECONDS)
+
+
+def _meet(target: NodeEntry) -> tuple[str | int, ...]:
+    return ("CLUSTER", "MEET", target.address, target.port, *filter(None, [target.bus_port]))
 
 
 def _in_turn(targets: list[NodeEntry], own: NodeEntry, most: int) -> list[NodeEntry]:
@@ -355,7 +372,7 @@ def _needs_meeting(seen: ClusterNode | None, own: ClusterNode) -> bool:
     """Whether a MEET helps: the view is wrong, and not only because the connection between the two is broken."""
     if seen is None or _is_elsewhere(seen, own):
         return True
-    return not seen.is_failing and seen.connected and line_problem(seen, own) is not None
+    return not seen.is_failing and seen.connected and line_problem(replace(seen, hostname=own.hostname), own) is not None
 
 
 def _replicate(members: _Members) -> Iterator[Action]:

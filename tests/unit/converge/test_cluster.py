@@ -242,6 +242,14 @@ def test_an_outdated_line_is_refreshed_by_a_message_from_the_node_itself() -> No
     assert met == {"node-1-1": [("CLUSTER", "MEET", CLUSTER.node("node-2-2").address, 6379, 16379)]}
 
 
+def test_an_unknown_name_is_not_chased_in_every_round_because_each_meeting_breaks_the_link_that_brings_it():
+    states = formed(CLUSTER)
+    states["node-2-2"] = with_line(states["node-2-2"], identifier("node-1-1"), hostname="former.example")
+    (action,) = step(states).actions
+    assert (action.node, action.commands) == ("node-1-1", (("CLUSTER", "MEET", CLUSTER.node("node-2-2").address, 6379, 16379),))
+    assert action.again_after_seconds > 0
+
+
 def test_a_node_at_an_old_address_announces_the_new_one() -> None:
     states = formed(CLUSTER)
     for name in ("node-1-1", "node-2-1"):
