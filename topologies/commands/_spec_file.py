@@ -16,6 +16,9 @@ from topologies.stack.spec_project import SpecProject, SpecStack
 from topologies.stack.stack import Changes
 
 PULUMI_SWITCHES = ("--yes", "-y", "--refresh", "-r", "--diff", "--skip-preview", "-f", "--non-interactive", "--preview-only")
+PULUMI_TEXT_OPTIONS = (
+    "--config-file", "--config", "-c", "--message", "-m", "--plan", "--policy-pack-config", "--event-log", "--profiling",
+)  # fmt: skip
 
 
 def name_of_file(file: str) -> str | None:
@@ -67,12 +70,14 @@ def _paths_with_text(path: str, value: Any) -> Iterator[str]:
 def spec_argument(arguments: Sequence[str]) -> tuple[str | None, list[str]]:
     """Split arguments into the spec file, if there is one, and Pulumi's options.
 
-    A word after one of Pulumi's options may be its value, so there it counts as a spec only after a known switch.
+    A word after one of Pulumi's options may be its value. There it counts as a spec after a known switch, and whenever it
+    is named like a YAML file, unless the option's value may look so, too.
     """
     for index, word in enumerate(arguments):
         before = arguments[index - 1] if index else ""
         is_value = before.startswith("-") and "=" not in before and before not in PULUMI_SWITCHES
-        if not word.startswith("-") and not is_value:
+        is_file = word.lower().endswith((".yaml", ".yml"))
+        if not word.startswith("-") and (not is_value or (is_file and before not in PULUMI_TEXT_OPTIONS)):
             return word, [*arguments[:index], *arguments[index + 1 :]]
     return None, list(arguments)
 

@@ -110,7 +110,14 @@ def test_files_that_a_spec_names_are_beside_it():
 
 @pytest.mark.parametrize(
     ("arguments", "file"),
-    [("shop.yaml --refresh", "shop.yaml"), ("--yes shop.yaml", "shop.yaml"), ("--config-file x.yaml", None), ("-p=2 a", "a")],
+    [
+        ("shop.yaml --refresh", "shop.yaml"),
+        ("--yes shop.yaml", "shop.yaml"),
+        ("--config-file x.yaml", None),
+        ("-p=2 a", "a"),
+        ("--continue-on-error shop.yaml", "shop.yaml"),
+        ("--parallel 2", None),
+    ],
 )
 def test_the_value_of_one_of_pulumis_options_is_no_spec(arguments, file):
     assert spec_argument(arguments.split()) == (file, [word for word in arguments.split() if word != file])
