@@ -35,7 +35,7 @@ if [ -z "$USER_HOME" ]; then set_variable HOME "$HOME"; fi
 
 # State in local files, unless another backend is named. Set before anything can fail: without it Pulumi might use another one.
 if [ -z "${PULUMI_BACKEND_URL:-}" ]; then
-    set_variable PULUMI_BACKEND_URL "file://$STATE_ROOT/pulumi?metadata=skip" # see WITHOUT_METADATA in topologies/stack/ownership.py
+    set_variable PULUMI_BACKEND_URL "file://$STATE_ROOT/pulumi?metadata=skip" # see WITHOUT_METADATA in topologies/pulumi_cli/backend.py
     private_folder "$STATE_ROOT/pulumi"
 fi
 # A passphrase for this machine, unless one is given; an empty PULUMI_CONFIG_PASSPHRASE is one, too.

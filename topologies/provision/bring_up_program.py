@@ -1,7 +1,7 @@
 """Brings up everything that a user's own Pulumi program declares, and heals its stacks as `bring_up.py` heals one."""
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import ExitStack
 
 import docker
@@ -32,18 +32,24 @@ def bring_up_program(
     """
     home = project.home
     owners = {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
-    if changes or (name and owners):
-        target = project.by_full_name(name if name and (name in owners or not owners) else project.stack(name).name)
+    if owners:
+        home.unlock()
+    target = _named_stack(project, name, owners) if changes or (name and owners) else None
     with ExitStack() as locks:
         for stack in owners:
             locks.enter_context(project.by_full_name(stack).locks.hold(UPDATE))
             home.release_stale_locks(stack)
-        if changes:
+        if target and changes:
             _override(target, changes)
         code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
     if code == ExitCode.OK and not any(option.startswith((*OTHER_STACK, "--json", "-j")) for option in options):
         _report_addresses(project)
     return code
+
+
+def _named_stack(project: ProgramProject, name: str | None, deployed: Collection[str]) -> ProgramStack:
+    """Before the first update, `name` can only be taken as a full name."""
+    return project.by_full_name(name) if name and (name in deployed or not deployed) else project.stack(name)
 
 
 def _report_addresses(project: ProgramProject) -> None:
@@ -76,7 +82,7 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
     home = project.home
     if not owners:
         return home.run_in_terminal(arguments)
-    on_hosts = {stack: spec for stack in project.stacks() if stack.spec().hosts and (spec := stack.spec(stack.overrides()))}
+    on_hosts = {stack: stack.spec(stack.overrides()) for stack in project.stacks() if stack.spec().hosts}
     absent = {stack: leave_out_silent_hosts(stack, spec) for stack, spec in on_hosts.items()}
     state = parse_state(home.state, absent_hosts(home))
     engines = _engines(state)

@@ -105,6 +105,8 @@ def take_down_program(project: ProgramProject, data: Data, options: Sequence[str
             f"this removes everything that the Pulumi program declares, so leave --stack {name} out; to remove one stack, "
             "change the program and run `pulumi up`"
         )
+    if created.owners and data == "keep":  # the checks for data that would be lost log in to the nodes
+        home.unlock()
     owners: dict[Stack, str] = {project.by_full_name(stack): owner for stack, owner in created.owners.items()}
     with ExitStack() as locks:
         for stack in owners:

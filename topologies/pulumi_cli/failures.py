@@ -10,6 +10,10 @@ class NoStack(Unreachable):
     """The backend has no stack of that name."""
 
 
+class NoPassphrase(Unreachable):
+    """The state has secrets, and no passphrase is set."""
+
+
 def error_of(text: str, stack: str, backend: str, environment: Mapping[str, str]) -> ToolkitError:
     """The error for the output of a Pulumi command that failed before it began. `backend` is a URL without a login."""
     text = " ".join(text.split())
@@ -22,7 +26,7 @@ def error_of(text: str, stack: str, backend: str, environment: Mapping[str, str]
             f"stack rm --force {stack}`, and bring it up again: data volumes stay"
         )
     if "passphrase must be set" in text:
-        return Unreachable(
+        return NoPassphrase(
             f"Pulumi needs the passphrase of stack {stack}: set PULUMI_CONFIG_PASSPHRASE, or PULUMI_CONFIG_PASSPHRASE_FILE to "
             "its file"
         )

@@ -1,12 +1,16 @@
 """A stack in Pulumi's backend, and the Pulumi commands that work on one."""
 
+import getpass
 import json
+import os
 import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import IO, Any
 
+from topologies.pulumi_cli import state_file
+from topologies.pulumi_cli.failures import NoPassphrase
 from topologies.pulumi_cli.processes import PulumiLock, locks_in, require_dead
 from topologies.pulumi_cli.workspace import Workspace, events_in
 
@@ -51,20 +55,45 @@ class PulumiStack:
     @cached_property
     def outputs(self) -> dict[str, Any]:
         """All outputs, with secrets in the clear."""
+        if state := self._from_file(with_secrets=True):
+            return state_file.outputs_in(state)
         return dict(json.loads(self.run("stack", "output", "--json", "--show-secrets")))
 
     @cached_property
     def state(self) -> dict[str, Any]:
-        """The state with secrets in the clear. Pulumi decrypts them, so a wrong passphrase is found before anything changes."""
-        return self.export("--show-secrets")
+        """The state with secrets in the clear. Decrypting them finds a wrong passphrase before anything changes."""
+        return self._from_file(with_secrets=True) or self._export("--show-secrets")
+
+    def unlock(self) -> dict[str, Any]:
+        """The `state`. At a terminal it asks for a passphrase that is not set, and keeps that for this stack's commands."""
+        try:
+            return self.state
+        except NoPassphrase:
+            if not sys.stdin.isatty():
+                raise
+        self.variables["PULUMI_CONFIG_PASSPHRASE"] = getpass.getpass("Enter your passphrase to unlock config/secrets: ")
+        return self.state
 
     def forget(self) -> None:
         """Read outputs and state again when they are next needed."""
         for name in ("outputs", "state"):
             vars(self).pop(name, None)
 
-    def export(self, *options: str) -> dict[str, Any]:
-        """The state as it is now, with encrypted secrets unless `options` say otherwise."""
+    def export(self) -> dict[str, Any]:
+        """The state as it is now, with encrypted secrets."""
+        return self._from_file(with_secrets=False) or self._export()
+
+    def _from_file(self, with_secrets: bool) -> dict[str, Any] | None:
+        workspace = self.workspace
+        if not (self.name and workspace.backend_folder):
+            return None
+        name = self.name.removeprefix(f"organization/{workspace.project_name}/")
+        state = None if "/" in name else state_file.read_state(workspace.backend_folder, workspace.project_name, name)
+        if not (state and with_secrets):
+            return state
+        return state_file.decrypted(state, {**os.environ, **workspace.variables, **self.variables}, workspace.folder)
+
+    def _export(self, *options: str) -> dict[str, Any]:
         state: dict[str, Any] = json.loads(self.run("stack", "export", *options))
         self.name = self.name or self._name_of(state)
         return state

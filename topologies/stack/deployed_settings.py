@@ -1,9 +1,6 @@
 """Keeps the settings of every clone in step with those that the stack was deployed with.
 
 The state has the deployed settings, and each clone's configuration file notes which ones it saw last: its base. What differs
-from topologies.stack.stack_config import GENERATED
-from topologies.stack.stack_config import StackConfig
-from collections.abc import Callable
 from the base in the file is an edit. What differs from it in the state was deployed from elsewhere, and the file has to take it
 over, or the next update would undo it.
 """

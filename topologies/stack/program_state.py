@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
+from topologies.pulumi_cli.state_file import revealed
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
-_SECRET = "4dabf18193072939515e22adb298388d"  # noqa: S105 - the key by which Pulumi marks any secret value
 
 
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
@@ -48,21 +48,12 @@ def stacks_in_state(exported: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """
     found = {}
     for resource in (exported.get("deployment") or {}).get("resources") or ():
-        outputs = _revealed(resource.get("outputs") or {})
+        outputs = revealed(resource.get("outputs") or {})
         if resource.get("type") == COMPONENT_TYPE and _is_stack(outputs):
             beginning, *_, component = resource["urn"].split("::")
             names = {"pulumi_stack": beginning.split(":")[-1], "component": component}
             found[str(outputs["inventory"]["stack"])] = {**outputs, **names}
     return found
-
-
-def _revealed(value: Any) -> Any:
-    """Plain data in place of Pulumi's decrypted secrets."""
-    if isinstance(value, dict):
-        if _SECRET in value:
-            return json.loads(value["plaintext"]) if "plaintext" in value else None
-        return {key: _revealed(item) for key, item in value.items()}
-    return [_revealed(item) for item in value] if isinstance(value, list) else value
 
 
 def choose(name: str | None, known: Mapping[str, Mapping[str, Any]]) -> str:

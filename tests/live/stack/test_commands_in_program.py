@@ -1,13 +1,16 @@
 """What changes or copies a stack works on one that a user's own Pulumi program declares, as on one from a spec file."""
 
 import json
+import os
+import pty
 import secrets
+import subprocess
 import sys
 
 import pytest
 
 from tests.live.harness import ROOT, engine, run
-from tests.live.programs import Program, own_backend, removed_at_the_end
+from tests.live.programs import SECONDS, Program, own_backend, removed_at_the_end
 
 pytestmark = pytest.mark.full
 
@@ -48,6 +51,21 @@ def test_a_field_is_overridden_until_it_is_unset(command):
     assert command("cli", "CONFIG", "GET", "hz").ok().output.split() == ["hz", "20"]
     command("up --skip-preview --unset parameters.hz").ok()
     assert command("cli", "CONFIG", "GET", "hz").ok().output.split() == ["hz", "10"]
+
+
+def test_a_passphrase_that_is_not_set_is_typed_at_the_terminal(program):
+    env = dict(program.env)
+    typed = env.pop("PULUMI_CONFIG_PASSPHRASE")
+    ours, theirs = pty.openpty()
+    line = ["redis-topologies", "up", "--project", ".", "--yes", "--skip-preview"]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with subprocess.Popen(line, cwd=program.folder, env=env, stdin=theirs, start_new_session=True, **pipes) as process:
+        assert process.stdout.read(21) == b"Enter your passphrase"
+        os.write(ours, f"{typed}\n".encode())
+        shown = process.communicate(timeout=SECONDS)[0].decode()
+    os.close(ours)
+    os.close(theirs)
+    assert (process.returncode, "is up" in shown, typed in shown) == (0, True, False), shown
 
 
 def test_a_backup_is_rehearsed(command):

@@ -12,7 +12,7 @@ import pytest
 from tests.unit.projects import home
 from tests.waiting import wait_until
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
-from topologies.pulumi_cli.failures import NoStack, error_of
+from topologies.pulumi_cli.failures import NoPassphrase, NoStack, error_of
 from topologies.pulumi_cli.pulumi_stack import changes_in
 from topologies.pulumi_cli.terminal import exit_code, run_visibly
 
@@ -25,7 +25,7 @@ from topologies.pulumi_cli.terminal import exit_code, run_visibly
             Unreachable,
             "made with another passphrase",
         ),
-        ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", Unreachable, "PULUMI_CONFIG_PASSPHRASE_FILE"),
+        ("error: passphrase must be set with PULUMI_CONFIG_PASSPHRASE", NoPassphrase, "PULUMI_CONFIG_PASSPHRASE_FILE"),
         ("error: no stack named 'cluster' found", NoStack, "no Pulumi stack cluster"),
         ("error: the stack is currently locked by 1 lock(s). Either wait", Busy, "wait until it has ended"),
         ("error: failed to load checkpoint: EOF", Busy, "?metadata=skip"),
