@@ -4,6 +4,7 @@ The state of every stack has references to these classes, so their names and thi
 the Pulumi program imports this module, too, and would load the Redis client for nothing.
 """
 
+import gc
 import importlib
 import json
 import threading
@@ -38,10 +39,10 @@ class CredentialsProvider(ResourceProvider):
         reasons = {name: look(_olds, _news) for name, look in looks.items()}
         # Without the name of the input, Pulumi does not print its value.
         reasons[""] = _outdated(_olds, _news) if _olds and "settings" in _news else None
+        threading.Thread(target=_load_early, daemon=True).start()
         return CheckResult(_news, [CheckFailure(name, reason) for name, reason in reasons.items() if reason])
 
     def create(self, props: dict[str, Any]) -> CreateResult:
-        threading.Thread(target=_load_early, daemon=True).start()
         return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
@@ -55,6 +56,7 @@ class CredentialsProvider(ResourceProvider):
 
 def _load_early() -> None:
     """Load what the next resources need while Docker is at work: the convergence takes most of a second."""
+    gc.set_threshold(50_000)  # at the default, collecting takes a sixth of that
     for module in ("topologies.hosts.copy_to_volume", "topologies.converge.scaling"):
         importlib.import_module(module)
 

@@ -6,6 +6,7 @@ Exit code 0 when all is as declared, 10 when the stack is degraded or down, 20 w
 import json
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import Annotated, Any
@@ -18,7 +19,6 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.backup.agent.health import BackupHealth
-from topologies.backup.agent.notes import look_at_backups
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
@@ -27,7 +27,6 @@ from topologies.health.observation import Observation, look
 from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
 from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
-from topologies.monitoring.problems import with_monitoring
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
 from topologies.servers.node_connections import Fleet
@@ -144,8 +143,16 @@ def with_backups(judged: StackVerdict, backups: BackupHealth | None) -> StackVer
 
 def judge(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
     """The verdict on the nodes of a stack, its backups and its monitoring."""
-    judged = with_backups(examine(fleet, access, observation), look_at_backups(access.inventory))
-    return with_monitoring(judged, access.inventory)
+    judged, declared = examine(fleet, access, observation), access.inventory.declared
+    if declared.backup.needs_agent:
+        from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415 - slow, and not every stack needs it
+
+        judged = with_backups(judged, look_at_backups(access.inventory))
+    if declared.monitoring is not None:
+        from topologies.monitoring.problems import with_monitoring  # noqa: PLC0415 - the same
+
+        judged = with_monitoring(judged, access.inventory)
+    return judged
 
 
 def main(
@@ -156,9 +163,11 @@ def main(
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     access = stack.access()
-    with Fleet(access) as fleet:
+    with Fleet(access) as fleet, ThreadPoolExecutor(1) as pool:
         first = look(fleet, access.inventory)
-        hints = host_hints(access.inventory, [node.name for node in first.answering])
+        of_hosts = pool.submit(host_hints, access.inventory, [node.name for node in first.answering])
+        judged = judge(fleet, access, first)
+        hints = of_hosts.result()
         hints += tuple(use.describe(datetime.now(UTC)) for use in old_password_use(fleet, access.inventory))
         hints += _rotation_hints(stack, access.inventory)
         hints += tuple(version_notes(access.inventory.engine.name, access.inventory.engine.version))
@@ -166,7 +175,6 @@ def main(
             hints += (warning,)
         if watch:
             _watch(fleet, access, hints, as_json, interval)
-        judged = judge(fleet, access, first)
         if as_json:
             print_json(data(first, access.inventory, judged, hints))
         elif first.answering:

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from topologies.health.certificates import day
-from topologies.security.certificate_authority import load
 from topologies.security.certificate_lifetimes import renewal_time
 from topologies.security.rotation_phases import Rotations
 from topologies.servers.tls_handshake import PEM_END
@@ -42,6 +41,8 @@ def authority_warning(inventory: Inventory, now: datetime) -> str | None:
     """The authority that signs expires soon. `up` cannot renew certificates beyond that."""
     if not inventory.ca:
         return None
+    from topologies.security.certificate_authority import load  # noqa: PLC0415 - slow, and not every stack has TLS
+
     authority = load(inventory.ca)
     begins, expires = authority.not_valid_before_utc.timestamp(), authority.not_valid_after_utc.timestamp()
     if now.timestamp() < renewal_time(begins, expires):
