@@ -10,7 +10,8 @@ from pathlib import Path
 
 from bench.comparison import Comparison
 from bench.docker_run_cluster import DockerRunCluster, blank_nodes, plain_commands, removed
-from bench.pulumi_stack import pulumi_stack
+from bench.pulumi_stack import UP, pulumi_stack
+from bench.usage import Usage, measured, resources, seconds
 from topologies.converge.converge import converge
 from topologies.errors import CheckFailed
 from topologies.health.observation import observe
@@ -29,18 +30,31 @@ MINIMAL_PROGRAM = Path(__file__).parent / "bare_pulumi"
 
 
 def compare_provisioning(rounds: int) -> list[Comparison]:
-    """`pulumi up` from nothing and without changes; peers are plain docker and a minimal Pulumi program."""
-    ours, docker, minimal, unchanged = [], [], [], []
+    """`up` from nothing and without changes; peers are plain docker and a minimal Pulumi program.
+
+    The floor of an unchanged `up` is that program with one dynamic resource, for which Pulumi starts a second Python.
+    """
+    docker: list[float] = []
+    minimal: list[tuple[float, float, float]] = []
+    first: list[float] = []
+    by_pulumi: list[float] = []
+    by_make: list[Usage] = []
     for _ in range(rounds):
         docker.append(with_docker_run())
         minimal.append(_with_minimal_program())
         with pulumi_stack("provision", SPEC) as stack:
-            ours.append(stack.up_seconds)
-            unchanged.append(_seconds(stack.up))
+            first.append(stack.up_seconds)
+            by_pulumi.append(_seconds(stack.up))
+            with measured(by_make):
+                stack.run("make", "up", f"STACK={stack.name}")
+    minimal_first, minimal_unchanged, floor = zip(*minimal, strict=True)
     return [
-        Comparison("first pulumi up, next to docker run", "s", tuple(ours), tuple(docker), target=2.0),
-        Comparison("first pulumi up, next to a minimal Pulumi program", "s", tuple(ours), tuple(minimal)),
-        Comparison("unchanged pulumi up", "s", tuple(unchanged)),
+        Comparison("first pulumi up, next to docker run", "s", tuple(first), tuple(docker), target=2.0),
+        Comparison("first pulumi up, next to a minimal Pulumi program", "s", tuple(first), minimal_first, target=1.0),
+        Comparison("unchanged make up, next to the unchanged minimal program", "s", seconds(by_make), minimal_unchanged, 1.2),
+        Comparison("unchanged pulumi up, next to the same", "s", tuple(by_pulumi), minimal_unchanged),
+        Comparison("floor: the minimal program with one dynamic resource, next to the same", "s", floor, minimal_unchanged),
+        *resources("unchanged make up", by_make),
     ]
 
 
@@ -90,7 +104,8 @@ def _create_with_redis_cli(cluster: DockerRunCluster) -> None:
     cluster.await_ok()
 
 
-def _with_minimal_program() -> float:
+def _with_minimal_program() -> tuple[float, float, float]:
+    """Seconds until the cluster works, of an unchanged update, and of one with a dynamic resource."""
     with removed(_plan("bench-pulumi")) as cluster, tempfile.TemporaryDirectory() as folder:
         plan = cluster.plan
         nodes = [
@@ -120,12 +135,16 @@ def _with_minimal_program() -> float:
                 raise CheckFailed(f"the minimal Pulumi program failed: {answer.stdout}{answer.stderr}")
 
         def provision() -> None:
-            run_pulumi("up", "--yes", "--skip-preview")
+            run_pulumi(*UP)
             _create_with_redis_cli(cluster)
 
         try:
             run_pulumi("stack", "init")
-            return _seconds(provision)
+            first = _seconds(provision)
+            unchanged = _seconds(lambda: run_pulumi(*UP))
+            own["WITH_DYNAMIC_RESOURCE"] = "1"
+            run_pulumi(*UP)
+            return first, unchanged, _seconds(lambda: run_pulumi(*UP))
         finally:
             (MINIMAL_PROGRAM / "Pulumi.bench.yaml").unlink(missing_ok=True)
 

@@ -6,7 +6,7 @@ import secrets
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -46,6 +46,9 @@ class PulumiStack:
     def up(self) -> None:
         self.pulumi(*UP)
 
+    def run(self, *command: str) -> str:
+        return _run(command, self.environment)
+
 
 @contextmanager
 def pulumi_stack(topic: str, spec: Mapping[str, Any]) -> Iterator[PulumiStack]:
@@ -76,7 +79,10 @@ def pulumi_stack(topic: str, spec: Mapping[str, Any]) -> Iterator[PulumiStack]:
 
 
 def _pulumi(stack: str, environment: Mapping[str, str], *arguments: str) -> str:
-    command = ["pulumi", *arguments, "--stack", stack, "--non-interactive"]
+    return _run(["pulumi", *arguments, "--stack", stack, "--non-interactive"], environment)
+
+
+def _run(command: Sequence[str], environment: Mapping[str, str]) -> str:
     done = subprocess.run(command, cwd=ROOT, env=dict(environment), capture_output=True, text=True, check=False)
     if done.returncode:
         raise ToolkitError(f"`{' '.join(command)}` failed: {done.stdout[-2000:]}{done.stderr[-2000:]}")

@@ -6,6 +6,7 @@ usage: python -m bench.run [COMPARISON …] [--rounds N] [--scale N] [--out FILE
 Prints minimum, median and maximum of every figure. Exit code 10 if a target is missed. Needs a machine that does nothing else.
 """
 
+import compileall
 import json
 import os
 import platform
@@ -28,14 +29,17 @@ from bench import (
     resharding,
     rolling_change,
     sandboxes,
+    status,
     throughput,
 )
 from bench.comparison import Comparison
+from bench.pulumi_stack import ROOT
 from topologies.commands._command import make_console, run
 from topologies.errors import ExitCode, UsageError
 
 COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "provision": provisioning.compare_provisioning,
+    "status": status.compare,
     "form": provisioning.compare_forming,
     "rolling": rolling_change.compare,
     "drill": drill_overhead.compare,
@@ -69,6 +73,7 @@ def main(
         raise UsageError(f"there is no comparison {', '.join(sorted(unknown))}; use {', '.join(NAMES)}")
     for variable, value in ENGINES.items():
         os.environ.setdefault(variable, value)
+    compileall.compile_dir(ROOT / "topologies", quiet=1)  # as pip does, and has done for the peers' libraries
     console = make_console()
     table = Table("measured", "ours: min / median / max", "peer", "ratio", "target")
     found: dict[str, list[Comparison]] = {}

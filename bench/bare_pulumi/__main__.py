@@ -29,3 +29,12 @@ for node in plan["nodes"]:
         networks_advanced=[docker.ContainerNetworksAdvancedArgs(name=network.name, ipv4_address=node["address"])],
         ports=[docker.ContainerPortArgs(internal=node["port"], external=node["host_port"], ip="127.0.0.1")],
     )
+
+if os.environ.get("WITH_DYNAMIC_RESOURCE"):
+    from pulumi import dynamic
+
+    class Nothing(dynamic.ResourceProvider):
+        def create(self, props: dict[str, object]) -> dynamic.CreateResult:
+            return dynamic.CreateResult("nothing", props)
+
+    dynamic.Resource(Nothing(), "nothing", {})

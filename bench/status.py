@@ -1,0 +1,53 @@
+"""`status` of 3 shards with a replica each, next to `redis-cli --cluster check` through `docker exec`."""
+
+import os
+import subprocess
+import sys
+
+from bench.comparison import Comparison
+from bench.provisioning import SPEC
+from bench.pulumi_stack import pulumi_stack
+from bench.usage import Usage, measured, resources, seconds
+from topologies.pulumi_cli.state_file import KEY_BYTES, KEY_ITERATIONS
+from topologies.stack.inventory import Access
+
+QUICK_SECONDS, RATIO = 0.5, 3.0
+FLOOR = f"""
+import gc; gc.disable()
+import docker, redis, rich.table, typer, yaml
+from pydantic import BaseModel
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.kdf.pbkdf2 import PBKDF2HMAC
+PBKDF2HMAC(hashes.SHA256(), {KEY_BYTES}, b"salt", {KEY_ITERATIONS}).derive(b"passphrase")
+"""
+
+
+def compare(rounds: int) -> list[Comparison]:
+    """The target is met by either the ratio or the time."""
+    ours: list[Usage] = []
+    peer: list[Usage] = []
+    floor: list[Usage] = []
+    with pulumi_stack("status", SPEC) as stack:
+        for _ in range(rounds):
+            with measured(peer):
+                _check_with_redis_cli(stack.access)
+            with measured(ours):
+                stack.run(sys.executable, "-m", "topologies.commands", "status", "--stack", stack.name)
+            with measured(floor):
+                stack.run(sys.executable, "-c", FLOOR)
+    target = max(RATIO, QUICK_SECONDS / max(seconds(peer)))
+    return [
+        Comparison("status, next to redis-cli --cluster check", "s", seconds(ours), seconds(peer), target),
+        Comparison("floor: importing the libraries and deriving the state's key", "s", seconds(floor), seconds(peer)),
+        *resources("status", ours, peer),
+    ]
+
+
+def _check_with_redis_cli(access: Access) -> None:
+    node = access.inventory.data_nodes[0]
+    command = [
+        "docker", "exec", "-e", "REDISCLI_AUTH", node.container,
+        "redis-cli", "--user", "admin", "--cluster", "check", f"{node.address}:{node.port}",
+    ]  # fmt: skip
+    environment = {**os.environ, "REDISCLI_AUTH": access.credentials.password("admin")}
+    subprocess.run(command, env=environment, capture_output=True, check=True)
