@@ -56,7 +56,7 @@ def decrypted(state: State, environment: Mapping[str, str], folder: Path) -> Sta
 
 def outputs_in(state: State) -> dict[str, Any]:
     """What `pulumi stack output --json --show-secrets` prints, from a decrypted state."""
-    root = next((resource for resource in state["deployment"]["resources"] if resource["type"] == STACK_TYPE), {})
+    root: State = next((resource for resource in state["deployment"]["resources"] if resource["type"] == STACK_TYPE), {})
     return dict(revealed(root.get("outputs") or {}))
 
 
