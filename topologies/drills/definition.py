@@ -104,6 +104,11 @@ class Drill(_Model):
         return self.fault.do == "reshard" or self.kind == "data-loss"
 
     @property
+    def needs_pulumi(self) -> bool:
+        """Whether injecting or healing the fault may update the stack."""
+        return self.changes_logins or self.kind == "data-loss" or self.fault.do in ("remove", "drain-host")
+
+    @property
     def needs_test_disks(self) -> bool:
         """Whether the fault would harm whatever else is on the disk of the user's stack."""
         return self.fault.do in ("power-loss", "fill-disk")

@@ -12,10 +12,11 @@ from topologies.drills.report import html, journal, junit
 from topologies.drills.report.journal import Journal
 from topologies.drills.runner import DrillRequest, DrillRunner, create_folder
 from topologies.drills.twin import twin_of
-from topologies.errors import ExitCode, InvalidInput, ToolkitError
+from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.progress import Report
 from topologies.stack.inventory import Access
-from topologies.stack.stack import origin_of
+from topologies.stack.program_project import SavedStack
+from topologies.stack.stack import DeployedAccess, origin_of
 
 MAX_ATTEMPTS = 4
 """How often a drill is run whose result is void because the machine stalled."""
@@ -119,6 +120,10 @@ def _current_access(access: Access, drill: Drill) -> Access:
 @contextlib.contextmanager
 def _stack_for(access: Access, request: DrillRequest, report_progress: Report) -> Iterator[tuple[Access, DrillRequest]]:
     """The user's stack; or a twin of it for a drill that needs test disks."""
+    if isinstance(access, DeployedAccess) and isinstance(access.origin, SavedStack):
+        if request.drill.needs_pulumi:
+            raise UsageError(f"{request.drill.name} needs the stack's Pulumi program; use --project in place of --outputs")
+        request = replace(request, check_roles=False)
     if not request.drill.needs_test_disks:
         yield access, request
         return

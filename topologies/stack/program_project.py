@@ -195,3 +195,7 @@ class SavedStack(ProgramStack):
 
     def reread(self) -> DeployedAccess:
         return self.access()
+
+    @property
+    def _variables(self) -> Mapping[str, str]:
+        return self.project.variables

@@ -117,7 +117,11 @@ class Stack(ABC):
     def command(self, *arguments: str) -> tuple[list[str], dict[str, str]]:
         """The command line and the environment that run `redis-topologies ARGUMENTS` on this stack in another process."""
         words = [sys.executable, "-P", "-m", "topologies.commands", *arguments, "--stack", self.name]
-        return words, {**os.environ, **self.project.variables, **self.home.variables}
+        return words, {**os.environ, **self._variables}
+
+    @property
+    def _variables(self) -> Mapping[str, str]:
+        return {**self.project.variables, **self.home.variables}
 
 
 class DeployedAccess(Access):

@@ -1,5 +1,6 @@
 """Running all drills: each is run, whatever became of the others, and the worst result counts."""
 
+import json
 from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
@@ -12,10 +13,11 @@ from topologies.drills import run_drills
 from topologies.drills.definition import catalogue, find
 from topologies.drills.run_drills import DrillResult, run_all, run_drill, worst_exit_code
 from topologies.drills.runner import DrillRequest
-from topologies.errors import CheckFailed, ExitCode, InvalidInput, Undetermined
+from topologies.errors import CheckFailed, ExitCode, InvalidInput, Undetermined, UsageError
 from topologies.stack.inventory import Access
+from topologies.stack.program_project import SavedOutputs
 
-DRILLS = list(catalogue().values())[:4]
+DRILLS = [drill for drill in catalogue().values() if not drill.needs_pulumi][:4]
 
 
 def journal(code: ExitCode, interrupted: bool = False, stalled: bool = False, summary: str = "") -> Any:
@@ -25,7 +27,7 @@ def journal(code: ExitCode, interrupted: bool = False, stalled: bool = False, su
 
 
 def run_with(
-    monkeypatch: pytest.MonkeyPatch, *ends: Any, drills: int | None = None
+    monkeypatch: pytest.MonkeyPatch, *ends: Any, drills: int | None = None, access: Access | None = None
 ) -> tuple[ExitCode, list[DrillResult], list[DrillRequest]]:
     """Run as many drills as there are ends: a journal, or an error that is raised."""
     orders: list[DrillRequest] = []
@@ -44,7 +46,7 @@ def run_with(
     monkeypatch.setattr(run_drills, "DrillRunner", Runner)
     monkeypatch.setattr(run_drills, "_save", lambda *_: None)
     monkeypatch.setattr(run_drills, "drill_lock", lambda *_: nullcontext())
-    access = cast(Access, SimpleNamespace(inventory=inventory_of("cluster")))
+    access = access or cast(Access, SimpleNamespace(inventory=inventory_of("cluster")))
     found: list[DrillResult] = []
     code = run_all(
         access, [DrillRequest(drill, Path("reports")) for drill in DRILLS[: drills or len(ends)]], lambda _: None, found.append
@@ -109,3 +111,22 @@ def test_no_twin_is_created_for_a_report_that_cannot_be_written(monkeypatch: pyt
     access = cast(Access, SimpleNamespace(inventory=inventory_of("cluster")))
     with pytest.raises(InvalidInput, match="cannot hold the report"):
         run_drill(access, DrillRequest(find("power-loss"), tmp_path / "file" / "report"), lambda _: None)
+
+
+@pytest.fixture
+def saved(tmp_path: Path) -> Access:
+    outputs = {"inventory": inventory_of("cluster").model_dump(mode="json"), "credentials": {}}
+    (tmp_path / "outputs.json").write_text(json.dumps(outputs))
+    return SavedOutputs(tmp_path / "outputs.json").stack(None).access()
+
+
+@pytest.mark.parametrize("name", ["replace-primary", "lose-everything", "drain-host", "rotate-passwords", "enable-tls"])
+def test_saved_outputs_refuse_a_fault_that_they_cannot_heal(monkeypatch: pytest.MonkeyPatch, saved: Access, name: str) -> None:
+    monkeypatch.setattr(run_drills, "DrillRunner", lambda *_: pytest.fail("the drill began"))
+    with pytest.raises(UsageError, match="use --project in place of --outputs"):
+        run_drills.run_unlocked(saved, DrillRequest(find(name), Path("reports")), lambda _: None)
+
+
+def test_a_drill_on_saved_outputs_ends_without_another_update(monkeypatch: pytest.MonkeyPatch, saved: Access) -> None:
+    code, _, (order,) = run_with(monkeypatch, journal(ExitCode.OK), access=saved)
+    assert (code, order.check_roles) == (ExitCode.OK, False)

@@ -96,6 +96,11 @@ def test_saved_outputs_are_refused_for_what_needs_the_program() -> None:
         SavedOutputs(Path("outputs.json")).by_full_name(STACK).overrides()
 
 
+def test_a_command_in_another_process_finds_the_same_saved_outputs() -> None:
+    words, variables = SavedOutputs(Path("outputs.json")).by_full_name(STACK).command("status")
+    assert (words[-3:], variables["REDIS_TOPOLOGIES_OUTPUTS"]) == (["status", "--stack", STACK], "outputs.json")
+
+
 def test_a_message_names_the_backend_without_its_password(program: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PULUMI_BACKEND_URL", "postgres://me:hunter2@db.invalid/states?password=hunter2")
     (program / "pulumi").write_text("#!/bin/sh\necho \"error: no stack named 'prod' found\" >&2; exit 6\n")
