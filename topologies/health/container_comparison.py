@@ -14,6 +14,7 @@ from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.stack.ownership import THROWAWAY_OWNER
 
 SET_BACK = ("memory", "restart policy", "networks")
 """Settings that can be changed on a running container, by hand and by the convergence."""
@@ -41,7 +42,7 @@ def declared_container(inventory: Inventory, node: NodeEntry) -> dict[str, str]:
         "memory": f"{-(-memory // MIB)} MB",
         "open files": str(spec.limits.files),
         "processes": str(spec.limits.processes),
-        "restart policy": "no" if stays_down else "unless-stopped",
+        "restart policy": "no" if stays_down else _restart_policy(inventory),
         "patience on stop": f"{spec.limits.stop_timeout_seconds} s",
         "published ports": _list(f"{node.host}:{outside}->{inside}" for inside, outside in ports),
         "networks": f"{inventory.network.name} {node.address}",
@@ -58,12 +59,17 @@ def declared_endpoint(inventory: Inventory, entry: EndpointEntry) -> dict[str, s
         "user": NOBODY,
         "memory": f"{ENDPOINT_MEMORY_MIB} MB",
         "open files": str(inventory.declared.limits.files),
-        "restart policy": "unless-stopped",
+        "restart policy": _restart_policy(inventory),
         "published ports": _list(f"{entry.host}:{outside}->{inside}" for inside, outside in entry.published.items()),
         "networks": f"{inventory.network.name} {entry.address}",
         "mounts": "/config read-only",
         "owner": inventory.owner,
     }
+
+
+def _restart_policy(inventory: Inventory) -> str:
+    """The containers of a throwaway stack must stay down when their lease has ended."""
+    return "on-failure" if inventory.owner == THROWAWAY_OWNER else "unless-stopped"
 
 
 def live_container(inspection: Mapping[str, Any]) -> dict[str, str]:

@@ -14,6 +14,8 @@ from topologies.errors import Unreachable
 from topologies.pulumi_cli.backend import FILE_SCHEME, backend_folder
 
 OWNER_LENGTH = 12
+THROWAWAY_OWNER = "throwaway"
+"""Of stacks without Pulumi, so that no real stack adopts anything of them."""
 IDENTITY_FILE = Path(".pulumi") / "redis-topologies-id"
 """In the folder of a local backend. It moves with the backend to another folder or machine."""
 MACHINE_ID_FILES = (Path("/etc/machine-id"), Path("/var/lib/dbus/machine-id"))
