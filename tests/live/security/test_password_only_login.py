@@ -7,6 +7,7 @@ import redis
 
 from tests.live.faults import kill_servers
 from tests.live.harness import throw_away_stack
+from tests.live.sandboxes import running_stack
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
 from topologies.converge.closed_nodes import close_nodes, open_nodes
@@ -44,7 +45,13 @@ def assert_no_administrator(client):
             client.execute_command(*command.split())
 
 
-def assert_complete(access):
+def assert_complete(stack, access):
+    def acl_file():
+        """The convergence may turn the login on a moment before the start script has seen the end of the replay."""
+        name = stack.container("node-1").exec_run(["readlink", "/data/active.acl"]).output.decode().strip()
+        return "" if name.endswith("/users.acl") else f"it is {name!r}"
+
+    wait_until("the declared ACL file", acl_file, HANG_SECONDS)
     admin = node_client(access, access.inventory.nodes[0], db=2)
     assert admin.get("swapped") == b"value"
     with client_of(access) as client:
@@ -55,8 +62,7 @@ def assert_complete(access):
 
 @pytest.mark.parametrize("engine", ENGINES, ids=lambda engine: "-".join(engine.values()))
 def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(engine, tmp_path, pytestconfig):
-    with throw_away_stack("replay", {**SPEC, "engine": engine}, tmp_path, pytestconfig) as stack:
-        stack.up().ok()
+    with running_stack("replay", {**SPEC, "engine": engine}, tmp_path, pytestconfig) as stack:
         access = stack.access()
         node = access.inventory.nodes[0]
         admin, link = node_client(access, node), Link(access, node)
@@ -80,12 +86,12 @@ def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(eng
         def crash():
             kill_servers(stack, [node])
             wait_until("the login", converge, HANG_SECONDS, 0.01)
-            assert_complete(access)
+            assert_complete(stack, access)
             return "" if any("is loading its data" in text for text in refusals) else "the replay ended before it was asked"
 
         stack.container("node-1").restart()
         wait_until("the login", lambda: refusal(access), HANG_SECONDS)
-        assert_complete(access)
+        assert_complete(stack, access)
         wait_until("a crash after which the convergence meets the replay", crash, HANG_SECONDS)
 
 
