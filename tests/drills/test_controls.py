@@ -17,7 +17,8 @@ from tests.drills.doctor import DOCTORED, Doctored
 from tests.drills.drilling import FAST, answers, heal, journal_of, run_drill
 from tests.drills.rows import Row, judge
 from tests.drills.seeded import PROMISED, Control, drills_of, of_topology
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.drills import steady_state
 from topologies.drills.definition import find
@@ -80,8 +81,7 @@ class Controls:
         settings = {**FAST.get(cls.topology, {}), **PROMISED.get(cls.topology, {})}
         folder = tmp_path_factory.mktemp("stacks")
         name = f"controls-{cls.topology}"
-        with throw_away_stack(name, ROOT / "configs" / f"{cls.topology}.yaml", folder, request.config, **settings) as made:
-            made.up().ok()
+        with running_stack(name, ROOT / "configs" / f"{cls.topology}.yaml", folder, request.config, **settings) as made:
             access = made.access()
             made.wait_healthy(access, HEALTHY_SECONDS)
             yield SeededStack(made, access)

@@ -17,7 +17,8 @@ from typing import Any
 import pytest
 
 from tests.drills.drilling import DRILL_SECONDS, drill, heal, run_drill
-from tests.live.harness import ROOT, Result, Stack, engine, throw_away_stack
+from tests.live.harness import ROOT, Result, Stack, engine, module_stack
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.drills import lock
 from topologies.drills.events import Operation, Start
@@ -36,12 +37,7 @@ SPEC = {"topology": "replication", "replicas": 1}
 HEALTHY_SECONDS = 60
 STAGE_SECONDS = 60
 
-
-@pytest.fixture(scope="module")
-def standing(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    with throw_away_stack("drill-trouble", SPEC, tmp_path_factory.mktemp("trouble"), request.config) as made:
-        made.up().ok()
-        yield made
+standing = module_stack(running_stack, "drill-trouble", SPEC)
 
 
 @pytest.fixture(scope="module")
@@ -126,9 +122,11 @@ def test_a_drill_that_does_not_fit_the_topology_is_refused_with_those_that_it_fi
 
 
 @pytest.mark.parametrize("command", [("run", "crash-primary"), ("run-all",), ("heal",)], ids=lambda words: words[0])
-def test_a_stack_that_does_not_exist_is_named(stack: Stack, command: tuple[str, ...]) -> None:
-    nobody = replace(stack, name="t-nobody")
-    drill(nobody, *command).failed(ExitCode.UNREACHABLE).says("no stack t-nobody", "redis-topologies up --stack t-nobody")
+def test_a_stack_that_does_not_exist_is_named(command: tuple[str, ...], tmp_path: Path) -> None:
+    (tmp_path / "state").mkdir()
+    (tmp_path / "passphrase").write_text("of an empty backend")
+    nobody = Stack("t-nobody", tmp_path, tmp_path / "spec.yaml")
+    drill(nobody, *command).failed(ExitCode.UNREACHABLE).says("no stack t-nobody", "redis-topologies up t-nobody.yaml")
 
 
 def test_a_stack_whose_nodes_are_all_down_is_refused(stack: Stack, access: Access, tmp_path: Path) -> None:
@@ -210,10 +208,10 @@ def test_a_second_drill_is_refused_while_one_runs_also_from_another_machine(stac
 
 
 def elsewhere(stack: Stack, home: Path) -> Stack:
-    """The same stack as another machine sees it: own home and temporary folders, a copy of the Pulumi state."""
+    """The same stack as another machine sees it: own home and temporary folders, a copy of its outputs."""
     shutil.copytree(stack.folder, home / "state-of-the-stack")
     env = {"HOME": str(home), "XDG_STATE_HOME": str(home / "state"), "TMPDIR": str(home)}
-    pulumi_home = os.environ.get("PULUMI_HOME", str(Path.home() / ".pulumi"))
+    pulumi_home = os.environ.get("PULUMI_HOME", str(Path.home() / ".pulumi"))  # for --keep-failed
     return replace(stack, folder=home / "state-of-the-stack", extra_env={**env, "PULUMI_HOME": pulumi_home})
 
 

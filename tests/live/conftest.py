@@ -15,9 +15,11 @@ from typing import Any
 import pytest
 
 from tests.live.docker_hosts import Machines, three_hosts
-from tests.live.harness import FAILURES, ROOT, Stack, engine, throw_away_stack
+from tests.live.harness import FAILURES, ROOT, Stack, deployed_stack, engine
 from tests.live.sandboxes import running_stack
+from topologies.stack.inventory import Access
 
+HEALTHY_SECONDS = 60
 SHARE_OF_KILLS = 4
 """A kill of a backup, a restore or a rehearsal takes four times as long as one of a slot move."""
 BASE = "redis-topologies/node:redis-8.0"
@@ -46,13 +48,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 def make(tmp_path: Path, pytestconfig: pytest.Config) -> Iterator[Callable[[dict[str, Any]], Stack]]:
     """Makes throw-away stacks from specs and brings them up; removed at the end of the test."""
     with contextlib.ExitStack() as stacks:
-
-        def made(spec: dict[str, Any]) -> Stack:
-            stack = stacks.enter_context(throw_away_stack("shape", spec, tmp_path, pytestconfig))
-            stack.up().ok()
-            return stack
-
-        yield made
+        yield lambda spec: stacks.enter_context(deployed_stack("shape", spec, tmp_path, pytestconfig))
 
 
 @pytest.fixture
@@ -60,6 +56,14 @@ def start(tmp_path: Path, pytestconfig: pytest.Config) -> Iterator[Callable[[dic
     """Like `make`, without Pulumi, for tests whose subject is something else."""
     with contextlib.ExitStack() as stacks:
         yield lambda spec: stacks.enter_context(running_stack("shape", spec, tmp_path, pytestconfig))
+
+
+@pytest.fixture(scope="module")
+def access(stack: Stack) -> Access:
+    """Of the `stack` that a file shares among its tests, once it is healthy."""
+    found = stack.access()
+    stack.wait_healthy(found, HEALTHY_SECONDS)
+    return found
 
 
 @pytest.fixture

@@ -454,6 +454,27 @@ def throw_away_stack(
             assert not left, f"stack {name} left behind: {left}"
 
 
+@contextlib.contextmanager
+def deployed_stack(
+    topic: str, spec: Path | Mapping[str, Any], folder: Path, config: pytest.Config | None = None, **settings: str
+) -> Iterator[Stack]:
+    """A `throw_away_stack` after `pulumi up`."""
+    with throw_away_stack(topic, spec, folder, config, **settings) as stack:
+        stack.up().ok()
+        yield stack
+
+
+def module_stack(create: Callable[..., contextlib.AbstractContextManager[Stack]], topic: str, spec: Mapping[str, Any]):
+    """A fixture with one stack for all tests of a file. `create` is `running_stack`, or `deployed_stack` if they need Pulumi."""
+
+    @pytest.fixture(scope="module")
+    def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
+        with create(topic, spec, tmp_path_factory.mktemp(topic), pytestconfig) as made:
+            yield made
+
+    return stack
+
+
 @dataclass(frozen=True)
 class Counts:
     """What a run of pytest counted; `others` are failures, errors and skipped tests."""

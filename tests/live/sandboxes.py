@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from tests.conftest import TLS_MODE
-from tests.live.harness import Stack, engine, throw_away_stack
+from tests.live.harness import Stack, deployed_stack, engine
 from topologies.spec.load import parse_spec
 from topologies.stack.program_project import OUTPUTS_VARIABLE
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
@@ -31,21 +31,20 @@ class SandboxStack(Stack):
         return json.loads((self.folder / "outputs.json").read_text())
 
     def pulumi(self, *arguments: str, **_options: float):
-        pytest.fail(f"a sandbox has no Pulumi for `{' '.join(arguments)}`; use throw_away_stack")
+        pytest.fail(f"a sandbox has no Pulumi for `{' '.join(arguments)}`; use deployed_stack")
 
 
 @contextlib.contextmanager
 def running_stack(
     topic: str, spec: Path | Mapping[str, Any], folder: Path, config: pytest.Config | None = None, **settings: str
 ) -> Iterator[Stack]:
-    """Like `throw_away_stack`, but it is up. The spec is taken as it is, except for what `throwaway.isolation` leaves out.
+    """Like `deployed_stack`, without Pulumi. The spec is taken as it is, except for what `throwaway.isolation` leaves out.
 
-    Its containers have another command and restart policy, which `status`, `drift`, `repair` and `verify` report.
+    Its containers have another command and restart policy, which `verify` reports.
     With --keep-failed, Pulumi creates it, because a sandbox ends with its process.
     """
     if config is not None and config.getoption("--keep-failed"):
-        with throw_away_stack(topic, spec, folder, config, **settings) as deployed:
-            deployed.up().ok()
+        with deployed_stack(topic, spec, folder, config, **settings) as deployed:
             yield deployed
         return
     settings = {**({"tls": mode} if (mode := os.environ.get(TLS_MODE)) else {}), **settings}

@@ -1,4 +1,4 @@
-"""The shop of examples/api on a stack that `pulumi up` made, asked from outside; and what its visitors see of a drill."""
+"""The shop of examples/api on a real stack, asked from outside; and what its visitors see of a drill."""
 
 import http.client
 import json

@@ -3,7 +3,8 @@
 import shutil
 import subprocess
 
-from tests.live.harness import ROOT, run, throw_away_stack
+from tests.live.harness import ROOT, run
+from tests.live.sandboxes import running_stack
 from topologies.servers.application_client import application_client
 
 
@@ -12,8 +13,7 @@ def test_the_example_counts_in_a_cluster(tmp_path, pytestconfig):
     program = ["docker-compose"] if shutil.which("docker-compose") else ["docker", "compose"]
     project = shutil.copytree(ROOT / "examples" / "compose", tmp_path / "project")
     spec = {"topology": "cluster", "replicas": 0, "memory": {"maxmemory": "64mb"}, "password_only_login": True}
-    with throw_away_stack("compose", spec, tmp_path, pytestconfig) as stack:
-        stack.up().ok()
+    with running_stack("compose", spec, tmp_path, pytestconfig) as stack:
         access = stack.access()
         (project / ".env").write_text(stack.script("connection", "--inside", "--env").ok().output)
 

@@ -16,10 +16,11 @@ from docker.models.containers import Container
 
 from tests.conftest import FIGURE
 from tests.live.faults import roles
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack
 from tests.live.lifecycle import FAST, RECOVERY_SECONDS, UP_SECONDS, Record
 from tests.live.riding.place import Place, build_go, in_the_network, no_node, on_the_host, printed
 from tests.live.riding.rider import Rider
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.recipes.distributed_lock import FencedLock
 from topologies.recipes.session_store import SessionStore
@@ -73,8 +74,7 @@ class Examples:
         folder = tmp_path_factory.mktemp("connecting")
         spec = ROOT / "configs" / f"{cls.topology}.yaml"
         settings = {**FAST.get(cls.topology, {}), "tls": cls.tls}
-        with throw_away_stack(f"connect-{cls.topology}", spec, folder, request.config, **settings) as stack:
-            stack.up().ok()
+        with running_stack(f"connect-{cls.topology}", spec, folder, request.config, **settings) as stack:
             connection = stack.outputs()["connection"]
             connection["timing"]["patience_seconds"] *= SLOW_MACHINE  # failovers, too, take longer on a busy machine
             access = stack.access()

@@ -1,6 +1,5 @@
 """The URL in the outputs of a plain replication takes writes after planned restarts, and follows a switchover."""
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -8,18 +7,13 @@ import redis
 
 from tests.drills.drilling import run_drill
 from tests.live.faults import roles
-from tests.live.harness import Stack, build_image, throw_away_stack
+from tests.live.harness import Stack, build_image, deployed_stack, module_stack
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 
 SPEC = {"topology": "replication", "replicas": 1, "memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("url", SPEC, tmp_path_factory.mktemp("url"), pytestconfig) as made:
-        made.up().ok()
-        yield made
+stack = module_stack(deployed_stack, "url", SPEC)
 
 
 def url_of(stack: Stack) -> str:

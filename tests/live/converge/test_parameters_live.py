@@ -1,6 +1,5 @@
 """Parameters of a running stack are changed by `pulumi up`: live ones at once, boot ones by restarts in place, all under load."""
 
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -9,7 +8,7 @@ from docker.errors import APIError
 from docker.types import Ulimit
 
 from tests.live.faults import kill_servers
-from tests.live.harness import Stack, engine, throw_away_stack
+from tests.live.harness import Stack, deployed_stack, engine, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
 from topologies.health.observation import observe
 from topologies.servers.application_client import application_client
@@ -22,19 +21,7 @@ SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backl
 SPEC = {**SMALL, "topology": "cluster", "shards": 3, "replicas": 1, "cluster": {"node_timeout_seconds": 2}}
 BOOT, LIVE = "tcp-backlog", "maxmemory-samples"
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("parameters", SPEC, tmp_path_factory.mktemp("parameters"), pytestconfig) as made:
-        made.up().ok()
-        yield made
-
-
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    found = stack.access()
-    stack.wait_healthy(found, 60)
-    return found
+stack = module_stack(deployed_stack, "parameters", SPEC)
 
 
 def run_ids(access: Access) -> dict[str, str]:

@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.live.harness import Stack, engine, fresh_name, throw_away_stack
+from tests.live.harness import Stack, engine, fresh_name
+from tests.live.sandboxes import running_stack
 from tests.live.snapshots import DATA, LIBRARY, NOW_MS, client, fetch, write, write_stream
 from tests.waiting import wait_until
 from topologies.backup.restore.by_copy import copy_into_closed_stack
@@ -67,15 +68,8 @@ def source(tmp_path_factory: pytest.TempPathFactory) -> tuple[list[Path], Digest
 
 @pytest.fixture(scope="module", params=SHAPES, ids=lambda spec: f"{spec['topology']}-{spec.get('shards', 1)}")
 def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    with throw_away_stack("replay", request.param, tmp_path_factory.mktemp("replay"), request.config) as made:
-        made.up().ok()
-        made.wait_healthy(made.access(), 60)
+    with running_stack("replay", request.param, tmp_path_factory.mktemp("replay"), request.config) as made:
         yield made
-
-
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    return stack.access()
 
 
 def scratches(stack: Stack) -> list[str]:

@@ -6,7 +6,8 @@ import pytest
 
 from tests.live.append_only import appending_server, fetch_folder
 from tests.live.contents import contents
-from tests.live.harness import throw_away_stack
+from tests.live.harness import module_stack
+from tests.live.sandboxes import running_stack
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.data.copy import target_readiness
 from topologies.data.file_formats import encode_command
@@ -24,16 +25,7 @@ def commands(*lines):
     return b"".join(encode_command(*line.encode().split()) for line in lines)
 
 
-@pytest.fixture(scope="module")
-def stack(request, tmp_path_factory):
-    with throw_away_stack("refusals", SPEC, tmp_path_factory.mktemp("refusals"), request.config) as made:
-        made.up().ok()
-        yield made
-
-
-@pytest.fixture(scope="module")
-def access(stack):
-    return stack.access()
+stack = module_stack(running_stack, "refusals", SPEC)
 
 
 @pytest.fixture

@@ -3,18 +3,13 @@
 import pytest
 
 from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of, undisturbed_subscriber
-from tests.live.harness import throw_away_stack
+from tests.live.harness import deployed_stack, module_stack
 
 pytestmark = pytest.mark.full
 
 SPEC = {"topology": "replication", "replicas": 1, "tls": "required"}
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory, pytestconfig):
-    with throw_away_stack("endpoint", SPEC, tmp_path_factory.mktemp("changes"), pytestconfig) as made:
-        made.up().ok()
-        yield made
+stack = module_stack(deployed_stack, "endpoint", SPEC)
 
 
 def test_one_line_adds_an_endpoint_and_replaces_no_node(stack):

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.live.endpoint.plain_clients import SECONDS, client_of, undisturbed_subscriber
-from tests.live.harness import throw_away_stack
+from tests.live.harness import deployed_stack, module_stack
 from tests.live.monitored import SMALL, firing, query
 from tests.waiting import wait_until
 
@@ -13,12 +13,7 @@ pytestmark = pytest.mark.full
 
 SPEC = {**SMALL, "topology": "replication", "replicas": 1, "tls": "required", "endpoint": {}}
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory, pytestconfig):
-    with throw_away_stack("endpoint", SPEC, tmp_path_factory.mktemp("upkeep"), pytestconfig) as made:
-        made.up().ok()
-        yield made
+stack = module_stack(deployed_stack, "endpoint", SPEC)
 
 
 def test_new_passwords_and_a_new_authority_close_no_connection(stack):

@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of
-from tests.live.harness import throw_away_stack
+from tests.live.harness import deployed_stack, module_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.servers.node_connections import node_client
@@ -15,12 +15,7 @@ from topologies.switchover import switchover
 DOWN_AFTER = 2
 SPEC = {"topology": "sentinel", "endpoint": {}, "sentinel": {"down_after_seconds": DOWN_AFTER, "failover_timeout_seconds": 4}}
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory, pytestconfig):
-    with throw_away_stack("endpoint", SPEC, tmp_path_factory.mktemp("endpoint"), pytestconfig) as made:
-        made.up().ok()
-        yield made
+stack = module_stack(deployed_stack, "endpoint", SPEC)
 
 
 @pytest.fixture

@@ -1,6 +1,5 @@
 """Another engine version or image: one node after the other, under load; one that does not work stops at its first node."""
 
-from collections.abc import Iterator
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
@@ -9,7 +8,7 @@ import pytest
 
 from tests.live.conftest import BASE
 from tests.live.faults import hang
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, deployed_stack, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
 from topologies.health.observation import observe
 from topologies.stack.inventory import Access
@@ -26,19 +25,7 @@ SPEC = {
     "cluster": {"node_timeout_seconds": 2},
 }
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("upgrade", SPEC, tmp_path_factory.mktemp("upgrade"), pytestconfig) as made:
-        made.up().ok()
-        yield made
-
-
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    found = stack.access()
-    stack.wait_healthy(found, 60)
-    return found
+stack = module_stack(deployed_stack, "upgrade", SPEC)
 
 
 def versions(access: Access) -> dict[str, str]:

@@ -5,7 +5,6 @@ import secrets
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -81,13 +80,6 @@ IN_A_PROGRAM: dict[str, Accident] = {
 
 
 @contextmanager
-def running(spec: dict[str, Any], folder: Path, config: pytest.Config) -> Iterator[Subject]:
-    with throw_away_stack("accident", {**SMALL, **spec}, folder, config) as stack:
-        stack.script("up").ok()
-        yield Subject(stack.access(), stack.env, f"redis-topologies status --stack {stack.name}")
-
-
-@contextmanager
 def keeping_its_data(subject: Subject) -> Iterator[None]:
     """Writes that all replicas have before the block are there after it."""
     access = subject.access
@@ -97,12 +89,20 @@ def keeping_its_data(subject: Subject) -> Iterator[None]:
     assert lost(access, ledger) == []
 
 
-class TestReplication:
+class OnOneStack:
+    topology: str
+
     @pytest.fixture(scope="class")
     @classmethod
     def subject(cls, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Subject]:
-        with running({"topology": "replication", "replicas": 1}, tmp_path_factory.mktemp("accidents"), pytestconfig) as found:
-            yield found
+        spec = {**SMALL, "topology": cls.topology, "replicas": 1}
+        with throw_away_stack("accident", spec, tmp_path_factory.mktemp("accidents"), pytestconfig) as stack:
+            stack.script("up").ok()
+            yield Subject(stack.access(), stack.env, f"redis-topologies status --stack {stack.name}")
+
+
+class TestReplication(OnOneStack):
+    topology = "replication"
 
     @pytest.mark.parametrize("name", TO_CONTAINERS)
     def test_containers(self, subject: Subject, name: str) -> None:
@@ -136,12 +136,8 @@ class TestReplication:
         assert all(node.info and node.info.persistence.aof_enabled for node in observe(subject.access).nodes)
 
 
-class TestSentinel:
-    @pytest.fixture(scope="class")
-    @classmethod
-    def subject(cls, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Subject]:
-        with running({"topology": "sentinel", "replicas": 1}, tmp_path_factory.mktemp("accidents"), pytestconfig) as found:
-            yield found
+class TestSentinel(OnOneStack):
+    topology = "sentinel"
 
     @pytest.mark.parametrize("name", TO_SENTINEL)
     def test_accident(self, subject: Subject, name: str) -> None:
@@ -150,12 +146,8 @@ class TestSentinel:
             subject.follow_advice()
 
 
-class TestCluster:
-    @pytest.fixture(scope="class")
-    @classmethod
-    def subject(cls, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Subject]:
-        with running({"topology": "cluster", "replicas": 1}, tmp_path_factory.mktemp("accidents"), pytestconfig) as found:
-            yield found
+class TestCluster(OnOneStack):
+    topology = "cluster"
 
     @pytest.mark.parametrize("name", TO_CLUSTER)
     def test_accident(self, subject: Subject, name: str) -> None:

@@ -1,13 +1,12 @@
 """What somebody changed by hand is shown, and `up` sets it back; what servers changed themselves stays."""
 
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
 from tests.live.faults import roles, switch
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, deployed_stack, module_stack
 from tests.waiting import wait_until
 from topologies.health.observation import observe
 from topologies.health.verdict import verdict
@@ -18,19 +17,7 @@ pytestmark = pytest.mark.live
 
 SPEC = {"topology": "sentinel", "replicas": 1, "memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("drift", SPEC, tmp_path_factory.mktemp("drift"), pytestconfig) as made:
-        made.up().ok()
-        yield made
-
-
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    found = stack.access()
-    stack.wait_healthy(found, 60)
-    return found
+stack = module_stack(deployed_stack, "drift", SPEC)
 
 
 def drift(stack: Stack, code: int) -> set[tuple[str, str]]:

@@ -4,24 +4,18 @@ Everything is put back, and the stack is green again at the end.
 """
 
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, deployed_stack, module_stack
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "cluster": {"node_timeout_seconds": 5}}
 AS_DECLARED, NOT_AS_DECLARED, NOT_UP = 0, 10, 69
 
-
-@pytest.fixture(scope="module")
-def stack(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    with throw_away_stack("proof", SPEC, tmp_path_factory.mktemp("proof"), request.config) as made:
-        made.up().ok()
-        yield made
+stack = module_stack(deployed_stack, "proof", SPEC)
 
 
 @pytest.fixture

@@ -17,12 +17,13 @@ import redis
 
 from tests.conftest import FIGURE
 from tests.live.faults import server_process
-from tests.live.harness import ROOT, Result, Stack, throw_away_stack
+from tests.live.harness import ROOT, Result, Stack
 from tests.live.ledger import plain_client
 from tests.live.lifecycle import Record
 from tests.live.migrating import PASSWORD, migrate
 from tests.live.moving_load import MovingLoad
 from tests.live.plain_source import PlainSource, plain_source
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.migration.record import read_record, write_record
 from topologies.migration.relay import TO_STACK, relay_containers
@@ -44,8 +45,7 @@ LOAD, MOST_PAUSE_SECONDS = ({"rate": 10_000, "batch": 20}, 1.0) if IS_PROOF else
 
 @pytest.fixture
 def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("move", SPEC, tmp_path_factory.mktemp("move"), pytestconfig) as made:
-        made.up().ok()
+    with running_stack("move", SPEC, tmp_path_factory.mktemp("move"), pytestconfig) as made:
         yield made
 
 

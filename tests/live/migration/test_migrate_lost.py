@@ -12,6 +12,7 @@ import redis
 from tests.live.harness import Stack, throw_away_stack
 from tests.live.migrating import PASSWORD, migrate
 from tests.live.plain_source import PlainSource, plain_source
+from tests.live.sandboxes import running_stack
 from topologies.converge.closed_nodes import close_next_starts, mark_running_nodes
 from topologies.errors import ExitCode
 from topologies.hosts.node_containers import Containers
@@ -102,9 +103,8 @@ def test_a_source_outlives_the_stack_that_took_over(tmp_path: Path, pytestconfig
 def test_a_stack_that_applications_use_is_never_emptied(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     """A cut-over was killed before it had opened the replica. The second time, the migration is forgotten, too."""
     spec = {**SPEC, "topology": "replication", "replicas": 1, "replication": {"backlog": "16mb"}}
-    with plain_source(password=PASSWORD) as source, throw_away_stack("used", spec, tmp_path, pytestconfig) as stack:
+    with plain_source(password=PASSWORD) as source, running_stack("used", spec, tmp_path, pytestconfig) as stack:
         source.fill(KEYS)
-        stack.up().ok()
         migrate(stack, "run", "--from", source.url).ok()
         migrate(stack, "cut-over", "--stopped").ok()
         access = stack.access()

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from tests.live.harness import throw_away_stack
 from tests.live.migrating import PASSWORD
 from tests.live.plain_source import PlainSource, plain_source
+from tests.live.sandboxes import running_stack
 from topologies.errors import CheckFailed
 from topologies.migration import relay
 from topologies.migration.copy_and_follow import copy_source
@@ -55,9 +55,8 @@ def test_a_managed_service_that_hides_its_settings(
     monkeypatch.setattr(relay, "BACKLOG", "1mb")
     with (
         plain_source("--notify-keyspace-events", "KA") as origin,
-        throw_away_stack("managed", SPEC, tmp_path, pytestconfig) as stack,
+        running_stack("managed", SPEC, tmp_path, pytestconfig) as stack,
     ):
-        stack.up().ok()
         access = stack.access()
         with origin.client() as client:
             client.execute_command("ACL", "SETUSER", "guest", "on", f">{PASSWORD}", "~*", "&*", "+@all", *HIDDEN)

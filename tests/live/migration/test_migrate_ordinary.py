@@ -11,12 +11,13 @@ from pathlib import Path
 import pytest
 import redis
 
-from tests.live.harness import throw_away_stack
+from tests.live.harness import module_stack
 from tests.live.key_by_key import differences, read_everything
 from tests.live.migrating import PASSWORD, migrate
 from tests.live.migration.test_migrate_sources import await_source, container, run_in_container
 from tests.live.plain_source import plain_source
 from tests.live.random_writes import RandomWrites, outlast_short_expiries
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.migration.record import read_record, write_record
@@ -32,24 +33,19 @@ QUICK = ("--save", "", "--repl-diskless-sync-delay", "0")
 SERVER = "redis-server --protected-mode no --save '' --repl-diskless-sync-delay 0"
 DATABASES = 3
 
-
-@pytest.fixture(scope="module")
-def deployed(tmp_path_factory, pytestconfig):
-    with throw_away_stack("ordinary", SPEC, tmp_path_factory.mktemp("ordinary"), pytestconfig) as made:
-        made.up().ok()
-        yield made
+standing = module_stack(running_stack, "ordinary", SPEC)
 
 
 @pytest.fixture
-def stack(deployed):
-    yield deployed
-    forget_everything(deployed.name)
+def stack(standing):
+    yield standing
+    forget_everything(standing.name)
 
 
 @pytest.fixture(scope="module")
-def admin(deployed):
+def admin(standing):
     """Opens a client of the stack, also while it is closed."""
-    access = deployed.access()
+    access = standing.access()
     host, port = endpoint(access.inventory.data_nodes[0])
     return partial(redis.Redis, host, port, username="admin", password=access.credentials.password("admin"), protocol=2)
 

@@ -1,7 +1,6 @@
 """Applications move, with all that they write, from every shape of source into a cluster of another size and engine."""
 
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -9,13 +8,14 @@ import redis
 
 from tests.conftest import FIGURE
 from tests.live.bare_cluster import PASSWORD, bare_cluster
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, module_stack
 from tests.live.ledger import fill, plain_client
 from tests.live.lifecycle import Record
 from tests.live.migrating import migrate
 from tests.live.migration.test_migrate_sources import SENTINEL, await_source, container
 from tests.live.moving_load import Connect, MovingLoad
 from tests.live.plain_source import plain_source
+from tests.live.sandboxes import running_stack
 from topologies.migration.source_server import Login
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -25,12 +25,7 @@ SPEC: dict[str, Any] = {
     "memory": {"maxmemory": "100mb"}, "replication": {"backlog": "16mb", "replica_buffer": "32mb"},
 }  # fmt: skip
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("shapes", SPEC, tmp_path_factory.mktemp("shapes"), pytestconfig) as made:
-        made.up().ok()
-        yield made
+stack = module_stack(running_stack, "shapes", SPEC)
 
 
 def move(stack: Stack, url: str, source: Connect, password: str, record_property: Record) -> None:

@@ -7,9 +7,10 @@ from typing import ClassVar
 import pytest
 
 from tests.live.faults import role_of, roles
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack
 from tests.live.ledger import fill, lost, wait_until_durable
 from tests.live.lifecycle import UP_SECONDS, Lifecycle
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
 from topologies.health.observation import observe
@@ -23,12 +24,10 @@ class TestReplication(Lifecycle):
     settings: ClassVar[dict[str, str]] = {"tls": "required"}
 
 
-@pytest.fixture(params=[2])
+@pytest.fixture
 def stack(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Stack]:
-    """A stack of its own, by number of replicas: the life of the other one ends with its removal."""
-    spec = ROOT / "configs" / "replication.yaml"
-    with throw_away_stack("stale", spec, tmp_path, request.config, replicas=str(request.param)) as made:
-        made.up().ok()
+    """A stack of its own: the life of the other one ends with its removal."""
+    with running_stack("stale", ROOT / "configs" / "replication.yaml", tmp_path, request.config) as made:
         made.wait_healthy(made.access(), UP_SECONDS)
         yield made
 
@@ -67,10 +66,11 @@ def test_a_primary_that_was_replaced_while_it_was_down_replaces_nobody_when_all_
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("stack", [1], indirect=True)
-def test_of_two_nodes_that_were_both_primary_none_replaces_the_other(stack: Stack) -> None:
+def test_of_two_nodes_that_were_both_primary_none_replaces_the_other(make) -> None:
     """Nobody can tell them which of them was promoted last, so a person has to."""
+    stack = make({"topology": "replication", "replicas": 1})
     access = stack.access()
+    stack.wait_healthy(access, UP_SECONDS)
     (old,) = (name for name, role in roles(access).items() if role == "primary")
     stack.container(old).kill()
     new = switchover(access, takeover=True).new

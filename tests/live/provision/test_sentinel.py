@@ -11,8 +11,9 @@ from typing import ClassVar
 import pytest
 
 from tests.live.faults import kill_servers, role_of, roles, server_process
-from tests.live.harness import ROOT, Stack, throw_away_stack
+from tests.live.harness import ROOT, Stack
 from tests.live.lifecycle import UP_SECONDS, Lifecycle
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
 from topologies.servers.node_connections import Link, Refused
@@ -29,8 +30,7 @@ class TestSentinel(Lifecycle):
 def stack(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Stack]:
     """A stack of its own: the life of the other one ends with its removal. With default time-outs: a primary that nobody confirms
     takes writes after the time of a failover, and a busy machine must not be slower than that."""
-    with throw_away_stack("return", ROOT / "configs" / "sentinel.yaml", tmp_path, request.config) as made:
-        made.up().ok()
+    with running_stack("return", ROOT / "configs" / "sentinel.yaml", tmp_path, request.config) as made:
         made.wait_healthy(made.access(), UP_SECONDS)
         yield made
 

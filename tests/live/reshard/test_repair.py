@@ -11,9 +11,10 @@ import pytest
 from redis.crc import key_slot
 
 from tests.live.faults import hang, kill_servers
-from tests.live.harness import Stack, throw_away_stack
+from tests.live.harness import Stack, module_stack
 from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
+from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.health.slots import ClusterSlots
 from topologies.servers.node_connections import Fleet
@@ -33,19 +34,7 @@ SPEC = {
 KEYS = 6000
 ONE, TWO, THREE = "node-1-1", "node-2-1", "node-3-1"
 
-
-@pytest.fixture(scope="module")
-def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[Stack]:
-    with throw_away_stack("repair", SPEC, tmp_path_factory.mktemp("repair"), pytestconfig) as made:
-        made.up().ok()
-        yield made
-
-
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    found = stack.access()
-    stack.wait_healthy(found, 30)
-    return found
+stack = module_stack(running_stack, "repair", SPEC)
 
 
 @pytest.fixture(scope="module")
