@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
-from topologies.drills.faults.containers import PURPOSE, StackContainers
+from topologies.drills.faults.containers import HELPER_IMAGE, PURPOSE, StackContainers
 from topologies.drills.history import HistoryFile
 from topologies.drills.load.client_containers import (
     CUT_OFF,
@@ -33,6 +33,7 @@ from topologies.drills.load.load_plan import Load, SlotRanges, client_settings, 
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.role_watcher import WatchedNode, WatcherSettings
 from topologies.hosts import owned_objects
+from topologies.hosts.images.provide import provide_image
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.waiting import Wait
@@ -157,6 +158,7 @@ def start_load(
     `origin` is the zero of the history's clock, if an earlier repetition has set it.
     """
     stack = containers.inventory.stack
+    provide_image(containers.client, HELPER_IMAGE)
     with contextlib.ExitStack() as started:
 
         def start(job: _Job) -> ClientProcess:

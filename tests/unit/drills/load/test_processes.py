@@ -7,7 +7,7 @@ from typing import Any, Self
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.drills.history import HistoryFile
 from topologies.drills.load import processes
 from topologies.drills.load.launcher import LoadFailed
@@ -34,6 +34,7 @@ class FakeProcess:
 def running(monkeypatch: pytest.MonkeyPatch) -> list[FakeProcess]:
     monkeypatch.setattr(FakeProcess, "running", [], raising=False)
     monkeypatch.setattr(processes, "start_process", lambda *_: FakeProcess())
+    monkeypatch.setattr(processes, "provide_image", lambda *_: None)
     monkeypatch.setattr(owned_objects, "remove_own", lambda *_: [])
     monkeypatch.setattr(StackContainers, "client", SimpleNamespace())
     monkeypatch.setattr(stack_engines, "docker_client", lambda *_: SimpleNamespace())
@@ -76,3 +77,11 @@ def test_the_others_are_ended_when_one_does_not_start(
     with pytest.raises(LoadFailed, match="no such image"):
         start(tmp_path)
     assert running == []
+
+
+def test_a_machine_without_the_client_image_gets_it_first(running, tmp_path, monkeypatch):
+    provided = []
+    monkeypatch.setattr(processes, "provide_image", lambda _client, image: provided.append((image, len(running))))
+    monkeypatch.setattr(processes, "synchronise", lambda _process: None)
+    start(tmp_path)
+    assert provided == [(HELPER_IMAGE, 0)]
