@@ -21,6 +21,7 @@ SECRET_SIGNATURE = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - how Pulumi
 
 def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
     """The caller holds a lock that excludes updates. Raises CheckFailed while one is unfinished, and what Pulumi raises."""
+    stack.home.forget()  # the lock covers neither other machines nor the other stacks of a program
     state = stack.home.state
     if state["deployment"].get("pending_operations"):
         raise CheckFailed(f"an update of stack {stack} is running or was interrupted")

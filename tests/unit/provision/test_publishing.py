@@ -5,11 +5,12 @@ import json
 import pytest
 
 from tests.unit.observations import observed, replica, replicated
+from tests.unit.projects import program
 from topologies.converge.hand_back import can_take_back
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
-from topologies.provision.publishing import SECRET_SIGNATURE, STACK_TYPE, with_published_primary
+from topologies.provision.publishing import SECRET_SIGNATURE, STACK_TYPE, publish_primary, with_published_primary
 from topologies.provision.recovery import PRIMARY_TYPE
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
@@ -50,6 +51,17 @@ def test_the_edited_state_is_what_an_update_would_write_and_other_stacks_keep_th
     cache, queue = plan_of("cache", 7, tls), plan_of("queue", 8)
     edited = with_published_primary(state_of([(cache, "node-1"), (queue, "node-1")]), inventory_of(cache), "node-3")
     assert edited == state_of([(cache, "node-3"), (queue, "node-1")])
+
+
+def test_what_was_written_to_the_state_during_the_switchover_stays(monkeypatch, tmp_path):
+    cache, queue = plan_of("cache", 7), plan_of("queue", 8)
+    project, backend = program(tmp_path), [state_of([(cache, "node-1"), (queue, "node-1")])]
+    monkeypatch.setattr(project.home, "run", lambda *_, **__: json.dumps(backend[-1]))
+    monkeypatch.setattr(project.home, "import_state", backend.append)
+    stack = project.stack("cache")
+    backend.append(state_of([(cache, "node-1"), (queue, "node-2")]))
+    publish_primary(stack, inventory_of(cache), "node-3")
+    assert backend[-1] == state_of([(cache, "node-3"), (queue, "node-2")])
 
 
 def test_the_role_goes_back_only_to_a_replica_in_sync():
