@@ -3,6 +3,7 @@
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import clients_or_errors, use_no_certificates
 from topologies.stack.absent_hosts import excluded, leave_out, resources_on
+from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE
 from topologies.stack.stack import Stack
 
@@ -13,13 +14,18 @@ def update_stack(stack: Stack, refresh: bool = False) -> str:
     With `refresh`, Pulumi first reads what exists, and creates again what is missing. Docker hosts without nodes of the stack
     need not answer: they may be drained and switched off.
     """
-    inventory, home = stack.access().inventory, stack.home
-    if not (hosts := inventory.declared.hosts):
-        use_no_certificates()
-    unused = {name: host for name, host in hosts.items() if name not in inventory.docker_hosts}
-    silent = [name for name, client in clients_or_errors(unused).items() if isinstance(client, Unreachable)] if unused else []
-    leave_out(home, silent)
+    home = stack.home
     with stack.locks.hold(UPDATE):
         home.release_stale_locks(stack.name)
+        inventory = stack.access().inventory  # under the lock: a host may have been drained during a grace period
+        if not inventory.is_on_hosts:
+            use_no_certificates()
+        silent = _silent_unused_hosts(inventory)
+        leave_out(home, silent)
         options = excluded(resources_on(home.state["deployment"]["resources"], silent)) if silent else []
         return home.up(*(["--refresh"] if refresh else []), *options)
+
+
+def _silent_unused_hosts(inventory: Inventory) -> list[str]:
+    unused = {name: host for name, host in inventory.declared.hosts.items() if name not in inventory.docker_hosts}
+    return [name for name, client in clients_or_errors(unused).items() if isinstance(client, Unreachable)] if unused else []

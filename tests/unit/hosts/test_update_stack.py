@@ -31,7 +31,11 @@ def calls(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     program, noted = tmp_path / "pulumi", tmp_path / "noted"
     program.write_text(
         f"""#!/bin/sh
-if [ "$1" = stack ]; then echo '{json.dumps(STATE)}'; else echo "${absent_hosts.VARIABLE}: $*" > {noted}; fi
+case "$1 $2" in
+"stack output") cat {tmp_path}/outputs ;;
+"stack export") echo '{json.dumps(STATE)}' ;;
+*) echo "${absent_hosts.VARIABLE}: $*" > {noted} ;;
+esac
 """
     )
     program.chmod(0o755)
@@ -43,9 +47,8 @@ if [ "$1" = stack ]; then echo '{json.dumps(STATE)}'; else echo "${absent_hosts.
 
 def drained(name: str, folder: Path) -> Stack:
     inventory = inventory_of("cluster", tls="required", hosts={**HOSTS, name: {**HOSTS[name], "drained": True}})
-    stack = checkout(folder).stack("shop")
-    stack.home.outputs = {"inventory": inventory.model_dump(), "credentials": {}}
-    return stack
+    (folder / "outputs").write_text(json.dumps({"inventory": inventory.model_dump(mode="json"), "credentials": {}}))
+    return checkout(folder).stack("shop")
 
 
 def test_a_drained_host_may_be_switched_off(monkeypatch: pytest.MonkeyPatch, calls: Path) -> None:
@@ -54,6 +57,15 @@ def test_a_drained_host_may_be_switched_off(monkeypatch: pytest.MonkeyPatch, cal
     assert calls.read_text().startswith("c: up ")
     assert f"--exclude {PREFIX}::host-c" in calls.read_text()
     assert "host-a" not in calls.read_text(), "nobody asks hosts with nodes here: the program does, and refuses"
+
+
+def test_a_host_may_be_drained_after_the_command_has_read_the_stack(monkeypatch, calls):
+    monkeypatch.setattr(module, "clients_or_errors", silent)
+    stack = drained("a", calls.parent)
+    stack.access()
+    drained("c", calls.parent)
+    update_stack(stack)
+    assert calls.read_text().startswith("c: up ")
 
 
 def test_nothing_is_left_out_while_all_hosts_answer(monkeypatch: pytest.MonkeyPatch, calls: Path) -> None:
