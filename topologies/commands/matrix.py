@@ -26,7 +26,7 @@ from topologies.drills.run_drills import run_unlocked
 from topologies.drills.runner import DrillRequest
 from topologies.drills.workloads.comparison import POLICIES, Policy, Result, Results, page
 from topologies.drills.workloads.registry import NAIVE, RECIPES
-from topologies.errors import ExitCode, InvalidInput
+from topologies.errors import ExitCode, InvalidInput, ToolkitError, Undetermined
 from topologies.paths import PROJECT_FOLDER
 from topologies.throwaway.stack import throwaway_stack
 
@@ -55,7 +55,11 @@ def measure(topology: str, policy: Policy, drills: Sequence[str], workloads: Seq
                 find(drill), Path(folder), seed=new_seed(), patience_seconds=HEALTHY_SECONDS, check_roles=False,
                 workloads=tuple(workloads),
             )  # fmt: skip
-            journal = run_unlocked(stack.access, request, lambda _line: None)
+            try:
+                journal = run_unlocked(stack.access, request, lambda _line: None)
+            except ToolkitError as error:  # the results of the other drills are kept, and the exit code is 20
+                console.print(f"  {drill}: refused: {error}")
+                continue
             if journal.interrupted:
                 raise KeyboardInterrupt
             console.print(f"  {drill}: {journal.result}: {journal.summary}")
@@ -112,6 +116,8 @@ def main(
         results.write_text(measured.model_dump_json(indent=1) + "\n", encoding="utf-8")
     if measured is None:
         raise InvalidInput(f"--results {results} does not exist; measure first: make matrix")
+    if not measured.results:
+        raise Undetermined(f"no drill gave a result, so {PAGE.name} was left as it is")
     PAGE.write_text(page(measured), encoding="utf-8")
     if as_json:
         print_json(measured.model_dump(mode="json"))
