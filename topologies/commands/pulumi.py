@@ -1,5 +1,8 @@
 """Runs Pulumi itself on the project of spec files, with the same backend and passphrase as `up`."""
 
+from collections.abc import Sequence
+from itertools import pairwise
+
 import typer
 
 from topologies.commands._command import new_app
@@ -12,6 +15,12 @@ app = new_app()
 @app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True}, options_metavar="ARGUMENTS")
 def main(context: typer.Context) -> int:
     """Run `pulumi ARGUMENTS` in the project that other commands use here, with its backend and passphrase."""
-    project = find_project()
+    project = find_project(named_stack(context.args))
     workspace = project.home.workspace if isinstance(project, ProgramProject) else project.workspace
     return workspace.run_in_terminal(context.args)
+
+
+def named_stack(arguments: Sequence[str]) -> str | None:
+    """The stack in Pulumi's arguments. It decides between a program and the spec files in its folder."""
+    words = [part for word in arguments for part in (word.split("=", 1) if word.startswith("--stack=") else [word])]
+    return next((value for option, value in pairwise(words) if option in ("--stack", "-s")), None)

@@ -5,9 +5,12 @@ from pathlib import Path
 import pytest
 
 from tests.unit.projects import checkout, program
+from topologies.commands import pulumi
+from topologies.commands._command import exit_code
 from topologies.commands._spec_file import deployed_from, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.provision.bring_up import take_over_settings
+from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack import deployed_settings
 from topologies.stack import find_project as module
 from topologies.stack.deployed_settings import Deployed
@@ -88,6 +91,17 @@ def test_specs_in_the_folder_of_a_program_are_told_apart_from_it(tmp_path):
     assert isinstance(find_project(None, ProjectOptions(project=".")), ProgramProject)
     with pytest.raises(UsageError, match="--stack shop"):
         find_project()
+
+
+@pytest.mark.parametrize("option", ["--stack {}", "--stack={}", "-s {}"])
+def test_pulumi_runs_in_the_project_of_the_stack_that_its_arguments_name(option, monkeypatch, tmp_path):
+    program(tmp_path)
+    brought_up("redis/shop.yaml")
+    folders = []
+    monkeypatch.setattr(Workspace, "run_in_terminal", lambda workspace, _arguments: folders.append(workspace.folder))
+    for name in ("shop", "acme/prod"):
+        assert exit_code(pulumi.app, ["config", *option.format(name).split()]) == 0
+    assert folders == [built_in_folder(), tmp_path]
 
 
 def test_the_stack_of_a_program_is_found_from_any_folder_by_its_full_name(tmp_path):
