@@ -125,9 +125,9 @@ def _problems(spec: Spec, stack: str, moved: Mapping[Place, str], away: Sequence
         )
     for host in sorted({host for host in moved.values() if host not in spec.hosts}):
         yield (
-            f"host {host} is not in the spec any more and still has nodes: put it back, "
-            f"then run `redis-topologies hosts drain {host} "
-            f"--stack {stack}`, or `redis-topologies hosts forget {host} --stack {stack}` if the machine is lost for good"
+            f"host {host} is not in the spec any more and still has nodes: put it back, then run "
+            f"`redis-topologies hosts drain {host} --stack {stack}`, or "
+            f"`redis-topologies hosts forget {host} --stack {stack}` if the machine is lost for good"
         )
     if any(shard for shard, _ in moved) and not spec.replica_count:
         yield "nodes without a replica cannot move to another host, because their data would stay behind; add a replica first"

@@ -168,9 +168,8 @@ def require_same_machines(stack: Stack, state: StackState, hosts: Mapping[str, H
         if now != before and not docker_client(now).api.containers(all=True, filters=labels_of(stack)):
             raise CheckFailed(
                 f"host {name} is another machine now, and its containers are on the one at {before}. Set that address again, and "
-                f"give the new machine another name; `redis-topologies hosts drain {name} --stack {stack}` empties "
-                "the old one. If it "
-                f"is lost for good, run `forget {name}` instead, then change the address"
+                f"give the new machine another name; `redis-topologies hosts drain {name} --stack {stack}` empties the old one. "
+                f"If it is lost for good, run `forget {name}` instead, then change the address"
             )
 
 

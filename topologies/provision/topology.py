@@ -368,9 +368,8 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
         pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),
     )
     if (settings := args.settings) and not pulumi.runtime.is_dry_run():
-        credentials.id.apply(
-            lambda _id: StackConfig(plan.stack, Path.cwd()).note_base(settings.values)
-        )  # the state has them from here on
+        # Once this resource exists, the state has the settings.
+        credentials.id.apply(lambda _id: StackConfig(plan.stack, Path.cwd()).note_base(settings.values))
     return credentials
 
 

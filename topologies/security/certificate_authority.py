@@ -15,11 +15,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from topologies.security.certificate_lifetimes import AUTHORITY_LIFE, NODE_LIFE, RENEW_BEFORE_DAYS, renewal_time
+from topologies.security.certificate_lifetimes import AUTHORITY_LIFE, NODE_LIFE, renewal_time
 
 WITHOUT_HASH = (ed25519.Ed25519PrivateKey, ed448.Ed448PrivateKey)
 """Keys that sign the whole text."""
-RENEW_BEFORE = timedelta(days=RENEW_BEFORE_DAYS)
 CLOCK_SKEW = timedelta(days=1)
 """Certificates are valid from a day before they are issued, for machines whose clock is behind."""
 

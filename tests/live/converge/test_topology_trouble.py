@@ -75,7 +75,7 @@ def test_pulumi_killed_at_random_instants_is_continued_by_the_next_up(
                 goal = rng.choice((3, 4, 5))
                 stack.configure(shards=str(goal))
         again = stack.up(seconds=UP_SECONDS).ok()
-        in_a_move += "what stands open is ended first" in again.text
+        in_a_move += "slots in mid-move are finished first" in again.text
         longest = min(longest, max(4.0, again.seconds))
         shards = goal
         access = stack.access()

@@ -52,15 +52,10 @@ RUN echo "deb http://deb.debian.org/debian trixie main" > /etc/apt/sources.list 
         ca-certificates curl docker-cli git python-is-python3 python3-pip python3-venv \\
     && rm /usr/lib/python3*/EXTERNALLY-MANAGED
 COPY {AUTHORITIES.name} {AUTHORITIES}
-COPY docker gh /usr/local/bin/
+COPY gh /usr/local/bin/
 ENV PIP_CERT={AUTHORITIES}
 """
 PROGRAMS = {
-    # Images cannot be pulled here, and one that others use must not be replaced.
-    "docker": f"""#!/bin/sh
-[ "$1" != build ] || exec /usr/bin/docker build --network host --build-arg BASE={RUNNER} --tag redis-topologies/test-client:1 -
-exec /usr/bin/docker "$@"
-""",
     "gh": """#!/bin/sh
 [ "$GH_TOKEN$1$2$3" = a-tokenprcomment3 ] || exit 1
 while [ "$1" != --body-file ]; do shift; done

@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from topologies.security.certificate_authority import NODE_LIFE, RENEW_BEFORE, expiry, issue, new_authority, outdated
+from topologies.security.certificate_authority import expiry, issue, new_authority, outdated
+from topologies.security.certificate_lifetimes import NODE_LIFE, RENEW_BEFORE_DAYS
 
 NAMES = {"node-1": ["10.213.7.10", "127.0.0.1", "node-1", "localhost"], "node-2": ["10.213.7.58", "127.0.0.1", "node-2"]}
 NOW = datetime(2026, 12, 17, 12, tzinfo=UTC)
@@ -50,8 +51,11 @@ def test_a_client_refuses_other_names_and_other_authorities(tmp_path: Path) -> N
 def test_certificates_are_kept_until_they_expire_soon() -> None:
     authority = new_authority("shop", NOW)
     known = {node: issue(authority, node, names, NOW) for node, names in NAMES.items()}
-    assert outdated(authority, NAMES, known, NOW + NODE_LIFE - RENEW_BEFORE - timedelta(hours=1)) == []
-    assert outdated(authority, NAMES, known, NOW + NODE_LIFE - RENEW_BEFORE + timedelta(hours=1)) == ["node-1", "node-2"]
+    assert outdated(authority, NAMES, known, NOW + NODE_LIFE - timedelta(days=RENEW_BEFORE_DAYS, hours=1)) == []
+    assert outdated(authority, NAMES, known, NOW + NODE_LIFE - timedelta(days=RENEW_BEFORE_DAYS, hours=-1)) == [
+        "node-1",
+        "node-2",
+    ]
 
 
 def test_only_nodes_with_other_names_get_another_certificate() -> None:
