@@ -53,9 +53,9 @@ def refuse_secrets(changes: Changes, stack: str | None) -> None:
             value = text
         if secret := next(filter(may_be_secret, _paths_with_text(path, value)), None):
             raise UsageError(
-                f"{secret} is a secret, which --set would store unencrypted. For a spec file, "
-                "run `redis-topologies pulumi config "
-                f"set --secret {secret} --stack {stack or 'NAME'}`; in your own program, pass it as an argument"
+                f"{secret} is a secret, which --set would store unencrypted. For a spec file, run "
+                f"`redis-topologies pulumi config set --secret {secret} --stack {stack or 'NAME'}`; "
+                "in your own program, pass it as an argument"
             )
 
 
