@@ -11,7 +11,7 @@ STARTS = 100
 KEYS = [f"key:{number}" for number in range(30)]
 
 
-@pytest.mark.separate(15)
+@pytest.mark.separate(seconds=15)
 @pytest.mark.parametrize("attempt", range(STARTS))
 def test_a_new_sandbox_takes_writes_and_survives_an_immediate_crash(attempt):
     topology, kind = ("sentinel", redis.Redis) if attempt % 4 == 3 else ("cluster", redis.RedisCluster)
