@@ -2,18 +2,19 @@
 
 import sys
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import docker
 
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
-from topologies.hosts.docker_client import docker_client
+from topologies.hosts.docker_client import clients_or_errors, docker_client
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import StackState, finish_pending, parse_state, remove_unknown
 from topologies.provision.update_hosts import clean_former_places, clean_newcomers, leave_out_silent_hosts, report_absent
 from topologies.provision.update_progress import directions
 from topologies.pulumi_cli.processes import end_orphaned_plugins
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.spec.fields.stack import Spec
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.lock import UPDATE
 from topologies.stack.program_project import ProgramProject, ProgramStack
@@ -82,7 +83,7 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
     home = project.home
     if not owners:
         return home.run_in_terminal(arguments)
-    on_hosts = {stack: stack.spec(stack.overrides()) for stack in project.stacks() if stack.spec().hosts}
+    on_hosts = {stack: _next_spec(stack) for stack in project.stacks() if stack.spec().hosts}
     absent = {stack: leave_out_silent_hosts(stack, spec) for stack, spec in on_hosts.items()}
     state = parse_state(home.state, absent_hosts(home))
     engines = _engines(state)
@@ -105,6 +106,15 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
             clean_former_places(stack, stack.spec(), states[stack])
     finish_healing(state, engines, _report, lambda: [stack.access() for stack in project.stacks()])
     return max((report_absent(stack, hosts) for stack, hosts in absent.items() if hosts), default=ExitCode.OK)
+
+
+def _next_spec(stack: ProgramStack) -> Spec:
+    """The deployed spec. If a host is silent, the program is asked, which takes a preview: it may have another address."""
+    deployed = stack.spec(stack.overrides())
+    if any(isinstance(found, Unreachable) for found in clients_or_errors(deployed.hosts).values()):
+        with suppress(ToolkitError):  # the program fails before it declares this stack; the update shows why
+            return stack.project.declared(stack.name)[1]
+    return deployed
 
 
 def _engines(state: StackState) -> list[docker.DockerClient] | None:
