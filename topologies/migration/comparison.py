@@ -1,19 +1,23 @@
 """Compares the relays with the target, while both stand still and the source goes on."""
 
-import os
-from collections import defaultdict
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor, wait
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor, wait
+from dataclasses import dataclass, replace
 from functools import partial, reduce
+from itertools import chain
 from operator import add
 
-from topologies.data.digest import NEVER, Comparison, Digest, add_parts, boundaries_from, compare_copies
-from topologies.data.server_digest import UNSHARED_CALL_MS, DigestReader
+from topologies.data.copy.snapshot_requirements import used_databases
+from topologies.data.digest import Comparison, Digest, boundaries_from, compare_copies
+from topologies.data.server_digest import UNSHARED_CALL_MS, Ask, DigestReader
+from topologies.migration.identical_keys import sort_keys
 from topologies.migration.server_flow import Flow
-from topologies.migration.stream_commands import Key
+from topologies.migration.stream_commands import Key, by_database
+from topologies.migration.surplus import find_surplus, may_have_surplus
 
 BREATH_SECONDS = 0.5
+DIGEST_KEYS = 20_000
+"""Keys that are collected before their digests are read."""
 
 
 @dataclass(frozen=True)
@@ -36,58 +40,87 @@ class Compared:
         return sum(one.left_out for one in alive), sum(one.left_out_fields for one in alive)
 
 
+@dataclass(frozen=True)
+class _Findings:
+    """How many keys are identical on both sides, and the digests of the others."""
+
+    source: Digest
+    target: Digest
+    identical: int = 0
+
+    def __add__(self, other: "_Findings") -> "_Findings":
+        return _Findings(self.source + other.source, self.target + other.target, self.identical + other.identical)
+
+    def judge(self) -> Comparison:
+        comparison = compare_copies(self.source, self.target)
+        return replace(comparison, compared=comparison.compared + self.identical)
+
+
 def compare_everything(flows: Sequence[Flow], now_ms: int) -> Comparison:
     """Compare all keys, and the function libraries. Every flow must have reached its relay, which must be frozen.
 
-    When the result has `left_out_values`, the caller has to copy the opaque keys again.
+    Keys are compared byte for byte, and by digest where that shows a difference. When the result has `left_out_values`, the
+    caller has to copy the opaque keys again.
     """
-    reader = partial(DigestReader, boundaries_ms=boundaries_from(now_ms), call_ms=UNSHARED_CALL_MS)
-
-    def read_target(shard: str) -> Digest:
-        writer = flows[0].writer(shard)
-        own = reader(writer.ask).read_keys({0: [key for flow in flows for key in flow.writer(shard).checkpoint_keys]})
-        return _without(reader(writer.ask).read(), own)
-
-    def read_source(flow: Flow) -> Digest:
-        return reader(flow.ask_relay).read()
-
-    half = max(1, (os.cpu_count() or 1) // 2)  # applications may use the same processors
-    return _compare(
-        flows, [partial(read_source, flow) for flow in flows], [partial(read_target, name) for name in flows[0].shards], half
-    )
+    boundaries = boundaries_from(now_ms)
+    findings = _add_up(flows, [partial(_read_flow, flow, boundaries) for flow in flows])
+    if may_have_surplus(flows):
+        findings += _add_up(flows, [partial(_read_surplus, flows, boundaries)])
+    return findings.judge()
 
 
 def compare_keys(flows: Sequence[Flow], keys: Sequence[set[Key]], now_ms: int) -> Comparison:
-    """Compare the given keys of each flow; otherwise the same."""
-    reader = partial(DigestReader, boundaries_ms=boundaries_from(now_ms), call_ms=UNSHARED_CALL_MS)
-    by_shard: dict[str, dict[int, list[bytes]]] = defaultdict(lambda: defaultdict(list))
-    by_flow: list[dict[int, list[bytes]]] = []
-    for flow, chosen in zip(flows, keys, strict=True):
-        by_flow.append(defaultdict(list))
-        for database, name in chosen:
-            by_flow[-1][database].append(name)
-            by_shard[flow.shard_of(name)][database].append(name)
-    sources = [partial(reader(flow.ask_relay).read_keys, names) for flow, names in zip(flows, by_flow, strict=True)]
-    targets = [partial(reader(flows[0].writer(name).ask).read_keys, by_shard[name]) for name in flows[0].shards]
-    return _compare(flows, sources, targets)
+    """Compare the given keys of each flow, by digest; otherwise the same."""
+    return _add_up(flows, [partial(_read_digests, flows, keys, boundaries_from(now_ms))]).judge()
 
 
-def _compare(
-    flows: Sequence[Flow],
-    sources: Sequence[Callable[[], Digest]],
-    targets: Sequence[Callable[[], Digest]],
-    width: int | None = None,
-) -> Comparison:
-    """Read all digests side by side, or `width` at a time, while the flows tell their relays that they are still there."""
-    with ThreadPoolExecutor(width or len(sources) + len(targets), thread_name_prefix="compare") as pool:
-        jobs: list[Future[Digest]] = [pool.submit(read) for read in (*sources, *targets)]
-        while wait(jobs, timeout=BREATH_SECONDS).not_done:
+def _add_up(flows: Sequence[Flow], jobs: Sequence[Callable[[], _Findings]]) -> _Findings:
+    """Run jobs side by side, while the flows tell their relays that they are still there."""
+    with ThreadPoolExecutor(len(jobs), thread_name_prefix="compare") as pool:
+        running = [pool.submit(job) for job in jobs]
+        while wait(running, timeout=BREATH_SECONDS).not_done:
             for flow in flows:
                 flow.acknowledge()
-        digests = [job.result() for job in jobs]
-    return compare_copies(reduce(add, digests[: len(sources)]), reduce(add, digests[len(sources) :]))
+        return reduce(add, (job.result() for job in running))
 
 
-def _without(digest: Digest, keys: Digest) -> Digest:
-    """A digest without some keys that never expire."""
-    return digest + Digest(digest.boundaries_ms, {NEVER: -add_parts(keys.parts.values())}, began_ms=digest.began_ms)
+def _read_flow(flow: Flow, boundaries: tuple[int, ...]) -> _Findings:
+    """All keys of a relay, there and on the target."""
+    batches: list[_Findings] = []
+    identical, others = 0, set[Key]()
+    for database in sorted(used_databases(flow.control)):
+        for count, names in sort_keys(flow, database):
+            identical += count
+            others.update((database, name) for name in names)
+            if len(others) >= DIGEST_KEYS:
+                batches.append(_read_digests([flow], [others], boundaries))
+                others = set()
+    return replace(sum(batches, _read_digests([flow], [others], boundaries)), identical=identical)
+
+
+def _read_surplus(flows: Sequence[Flow], boundaries: tuple[int, ...]) -> _Findings:
+    """The keys that only the target has. Their digest tells whether they have merely expired in the relay first."""
+    nothing = _read_digests(flows[:1], [set()], boundaries)
+    digests = (_reader(writer.ask, boundaries).read_keys({database: keys}) for writer, database, keys in find_surplus(flows))
+    return replace(nothing, target=sum(digests, nothing.target))
+
+
+def _read_digests(flows: Sequence[Flow], keys: Sequence[set[Key]], boundaries: tuple[int, ...]) -> _Findings:
+    """The digests of some keys of each flow, and of the function libraries, from all servers at the same time."""
+    first = flows[0]
+    by_shard = {database: first.split(names) for database, names in by_database(chain(*keys)).items()}
+
+    def read_source(flow: Flow, chosen: set[Key]) -> Digest:
+        return _reader(flow.ask_relay, boundaries).read_keys(by_database(chosen))
+
+    def read_target(shard: str) -> Digest:
+        own = {database: groups[shard] for database, groups in by_shard.items() if shard in groups}
+        return _reader(first.writer(shard).ask, boundaries).read_keys(own)
+
+    with ThreadPoolExecutor(len(flows) + len(first.shards), thread_name_prefix="digest") as pool:
+        sources, targets = pool.map(read_source, flows, keys), pool.map(read_target, first.shards)
+        return _Findings(reduce(add, sources), reduce(add, targets))
+
+
+def _reader(ask: Ask, boundaries: tuple[int, ...]) -> DigestReader:
+    return DigestReader(ask, boundaries, call_ms=UNSHARED_CALL_MS)

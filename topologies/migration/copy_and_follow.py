@@ -168,7 +168,7 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
         require_empty(access, _present_targets(access, say))
     relays, mirror = _connect(source, access, say, report)
     require_room(access, _present_targets(access, say), [relay.server for relay in relays])
-    require_faithful_copies(access.inventory, [relay.server for relay in relays])
+    require_faithful_copies(access.inventory, [relay.server for relay in relays if relay.has_modules()])
     say(f"closing stack {stack} to applications, and emptying it")
 
     def last_look() -> None:

@@ -7,9 +7,9 @@ from typing import Any
 import yaml
 
 from topologies.byte_sizes import MIB, write_bytes
-from topologies.migration.obstacles import BUNDLED_MODULES, VECTOR_SETS
+from topologies.migration.obstacles import BUNDLED_MODULES
 from topologies.migration.source import no_return_to
-from topologies.migration.source_facts import SourceFacts
+from topologies.migration.source_facts import VECTOR_SETS, SourceFacts
 from topologies.spec.engine_versions import (
     UNRECORDED_VERSIONS,
     reads_data_of,

@@ -24,7 +24,7 @@ from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, fi
 from topologies.migration.source import Source
 from topologies.migration.source_facts import count_calls
 from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client
-from topologies.migration.stream_commands import Key
+from topologies.migration.stream_commands import Key, by_database
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 from topologies.stack.inventory import Engine
@@ -175,11 +175,10 @@ class KeyFollower:
                 yield len(present)
 
     def _copy_changed(self) -> None:
-        by_database: dict[int, list[bytes]] = {}
-        for key in list(islice(self._changed, self._most_keys)):
+        chosen = list(islice(self._changed, self._most_keys))
+        for key in chosen:
             del self._changed[key]
-            by_database.setdefault(key[0], []).append(key[1])
-        for database, names in by_database.items():
+        for database, names in by_database(chosen).items():
             self._copy(database, names)
 
     def _copy(self, database: int, names: Sequence[bytes]) -> None:

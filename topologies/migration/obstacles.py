@@ -12,7 +12,7 @@ from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
 from topologies.migration.notifications import require_notifications
 from topologies.migration.source import Source
-from topologies.migration.source_facts import SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
+from topologies.migration.source_facts import VECTOR_SETS, SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
 from topologies.migration.source_server import SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import OLDEST
 from topologies.servers.capacity import Capacity
@@ -23,8 +23,6 @@ from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import database_limit
 
 CORE_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash", b"stream"})
-VECTOR_SETS = "vectorset"
-"""The name of the module that every Redis 8 has, and of its type."""
 BUNDLED_MODULES = frozenset({"ReJSON", "search", "timeseries", "bf", "json"})
 """The modules of the official images, by the names that servers report."""
 SCAN_COUNT = 1000

@@ -1,8 +1,8 @@
--- Like topologies/data/copy/pack.lua, with ordinary commands in place of RESTORE: for a target that cannot read this server's
--- DUMP, because it is older or another engine. Reads only.
+-- Returns ordinary commands, ready for the wire, that write the given keys to a target that cannot read this server's DUMP, because
+-- it is older or another engine. Reads only.
 --
 -- ARGV: most bytes to return, (unused), key ...
--- Returns {commands, their number, how many of the keys were packed, {}}.
+-- Returns {commands, their number, how many of the keys were packed}.
 local call, pcall, format = redis.call, redis.pcall, string.format
 local ELEMENTS = 1000
 local allowed, out, count, bytes, last = tonumber(ARGV[1]), {}, 0, 0, #ARGV
@@ -104,4 +104,4 @@ for i = 3, #ARGV do
     if expiry >= 0 then put({'PEXPIREAT', key, number(expiry)}) end
   end
 end
-return {table.concat(out), count, last - 2, {}}
+return {table.concat(out), count, last - 2}

@@ -30,9 +30,10 @@ from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.node_images import engine_for
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
+from topologies.migration.source_facts import VECTOR_SETS
 from topologies.migration.source_server import Login, SourceServer
 from topologies.security.certificate_authority import issue, new_authority
-from topologies.servers.replies import info_fields
+from topologies.servers.replies import info_fields, module_names
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Engine
 from topologies.waiting import Wait, wait_until
@@ -118,6 +119,11 @@ class Relay:
 
     def connect(self) -> ScratchConnection:
         return self.server.connect()
+
+    def has_modules(self) -> bool:
+        """Whether it has loaded modules other than the one for vector sets, which is part of Redis 8."""
+        answer = self.server.ask_once(lambda connection: connection.ask("INFO", "modules"))
+        return bool(module_names(bytes(answer).decode(errors="replace")) - {VECTOR_SETS})
 
     def await_copy(self, report: Callable[[int, int], None]) -> None:
         """Wait until it has the data of the source and follows it; `report` gets the bytes that came, and all.

@@ -15,15 +15,24 @@ from pathlib import Path
 from typing import Any
 
 from topologies.backup.restore.compatibility import reading_problem
+from topologies.data.copy.key_values import READ_VALUES, KeyValues
 from topologies.data.copy.snapshot_requirements import read_libraries, server_fields
-from topologies.data.copy.stream import PACK
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, Unreachable
 from topologies.migration.relay import FREEZE_MS, Position, Relay, position
 from topologies.migration.shard_writer import Checkpoint, ShardWriter, checkpoint_names, oldest
 from topologies.migration.source import engine_in
-from topologies.migration.stream_commands import EXPIRIES, FLUSHES, Key, Router, StartAgain, is_change, key_positions
+from topologies.migration.stream_commands import (
+    EXPIRIES,
+    FLUSHES,
+    Key,
+    Router,
+    StartAgain,
+    by_database,
+    is_change,
+    key_positions,
+)
 from topologies.migration.target import Target
 from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap, packed
@@ -37,7 +46,7 @@ FIRST_WITH_FUNCTIONS = (7, 0)
 COMMIT_BYTES = 1 << 20
 """More changes are written before others are read."""
 SCAN_COUNT = 10_000
-PACK_BYTES = 8 << 20
+READ_BYTES = 2 << 20
 WHOLE = 1 << 40
 """Neither relay nor target has clients that would wait: they work in large steps, and every key is copied as a whole."""
 STALE_KEYS = 2000
@@ -92,8 +101,7 @@ class Flow:
         self._control.ask("CLIENT", "UNPAUSE")
         inventory = self._target.access.inventory
         engine, self._databases = inventory.engine, database_limit(inventory.topology, inventory.parameters)
-        is_readable = not reading_problem(engine_in(server_fields(self._control)), (engine.name, engine.version))
-        self._pack = PACK if is_readable else AS_COMMANDS
+        self._is_readable = not reading_problem(engine_in(server_fields(self._control)), (engine.name, engine.version))
         names = checkpoint_names(shards, self.relay.number)
         self._writers = {name: ShardWriter(self._target, name, names[name]) for name in shards.primaries}
         for writer in self._writers.values():
@@ -136,49 +144,63 @@ class Flow:
         self._synchronise_functions()
         while self._checkpoint.copying is not None:
             self._checkpoint = self._copy_step(self._checkpoint.copying, self._checkpoint.cursor)
-            self._commit(everywhere=True)
+        self._commit(everywhere=True)
         self._router.is_copied = True
 
     def _copy_step(self, database: int, cursor: str) -> Checkpoint:
-        """Copy what one step of SCAN finds; returns the checkpoint with the next one."""
+        """Copy what one step of SCAN finds; returns the checkpoint with the next one.
+
+        The target writes these keys while the relay reads the next ones. A commit waits for them before it stores a checkpoint.
+        """
         self._control.send("SELECT", database)
         self._control.send("SCAN", cursor, "COUNT", SCAN_COUNT)
         self._control.receive()
         following, found = self._control.receive()
-        keys = [(database, key) for key in found if (database, key) not in self._router.stale]
-        self._bring(keys)
+        stale = self._router.stale
+        keys = [key for key in found if (database, key) not in stale] if stale else found
+        self._bring(database, keys)
         self.progress.keys += len(keys)
         copying: int | None = database
         if following == b"0":
             copying = next((number for number in self._keys_by_database() if number > database), None)
         return replace(self._checkpoint, step=self._checkpoint.step + 1, copying=copying, cursor=following.decode())
 
-    def _bring(self, keys: Iterable[Key], again: bool = False) -> None:
+    def _bring(self, database: int, keys: Iterable[bytes], again: bool = False) -> None:
         """Copy keys as the relay has them at some offset, which the stream then has reached; those copied `again` may be gone."""
-        groups: dict[tuple[int, str], list[bytes]] = defaultdict(list)
-        for database, key in keys:
-            groups[database, self._router.shard_of(key)].append(key)
-        while groups:
-            database = next(iter(groups))[0]
+        left, most = self.split(keys), SCAN_COUNT
+        script = READ_VALUES if self._is_readable else AS_COMMANDS
+        while left:
             self._require_database(database)
-            pending = {shard: names for (other, shard), names in groups.items() if other == database}
             self._control.ask("SELECT", database)
-            packs = [("EVAL_RO", self._pack, 0, PACK_BYTES, WHOLE, *names) for names in pending.values()]
-            at, replies = position(self._control, *packs)
+            at, replies = position(
+                self._control, *(("EVAL_RO", script, 0, READ_BYTES, WHOLE, *names[:most]) for names in left.values())
+            )
             self._advance(at.offset)
             self._commit()
-            for (shard, names), (commands, count, handled, _) in zip(pending.items(), replies, strict=True):
-                writer, done = self._writers[shard], names[:handled]
-                if again:
-                    writer.copy(database, b"".join(packed("DEL", name) for name in done), len(done))
-                    writer.add_fresh((database, name) for name in done)
-                    self._router.stale -= {(database, name) for name in done}
-                if count:
-                    writer.copy(database, commands, count)
-                    self.progress.size += len(commands)
-                del groups[database, shard]
-                if rest := names[handled:]:
-                    groups[database, shard] = rest
+            written = {
+                shard: self._write(shard, database, names, reply, again)
+                for (shard, names), reply in zip(left.items(), replies, strict=True)
+            }
+            left = {shard: rest for shard, names in left.items() if (rest := names[written[shard] :])}
+            most = 2 * max(written.values())  # large values fill a reply early, and the other names would be sent in vain
+
+    def _write(self, shard: str, database: int, names: list[bytes], reply: list[Any], again: bool) -> int:
+        """Write what the relay has read of these keys; returns of how many."""
+        if self._is_readable:
+            values = KeyValues.of(names, reply)
+            commands = values.write_commands()
+            wire, count, handled = b"".join(commands), len(commands), len(values.keys)
+        else:
+            wire, count, handled = reply
+        writer, done = self._writers[shard], names[:handled]
+        if again:
+            writer.copy(database, b"".join(packed("DEL", name) for name in done), len(done))
+            writer.add_fresh((database, name) for name in done)
+            self._router.stale -= {(database, name) for name in done}
+        if count:
+            writer.copy(database, wire, count)
+            self.progress.size += len(wire)
+        return handled
 
     def _keys_by_database(self) -> dict[int, int]:
         return keys_by_database(info_fields(bytes(self._control.ask("INFO", "keyspace")).decode()))
@@ -192,10 +214,9 @@ class Flow:
         until = time.monotonic() + IDLE_SECONDS
         while (left := until - time.monotonic()) > 0 and (found := self._stream.next(left)) is not None:
             self._take(*found)
-        if self._router.stale:
-            chosen = list(islice(self._router.stale, STALE_KEYS))
-            self._bring(chosen, again=True)
-            self.progress.repeated += len(chosen)
+        for database, names in by_database(islice(self._router.stale, STALE_KEYS)).items():
+            self._bring(database, names, again=True)
+            self.progress.repeated += len(names)
         self._commit()
 
     def reach(self, offset: int, seconds: float = SILENCE_SECONDS) -> None:
@@ -309,6 +330,10 @@ class Flow:
 
     def shard_of(self, key: bytes) -> str:
         return self._shards.node_of(key)
+
+    def split(self, keys: Iterable[bytes]) -> dict[str, list[bytes]]:
+        """Keys by their shard of the target."""
+        return self._shards.split(keys)
 
     def writer(self, shard: str) -> ShardWriter:
         return self._writers[shard]

@@ -5,7 +5,7 @@ So data and checkpoint never disagree: not after a `kill -9` of this process, no
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -100,6 +100,16 @@ class ShardWriter(TargetConnection):
         except Refused as error:
             problem = self.refusal(error)
             raise (problem if isinstance(problem, TargetMoved) else error) from None
+
+    def ask_packed(self, commands: Sequence[bytes]) -> list[Any]:
+        """As `ask`, for many commands that are ready for the wire. Other errors stand among the replies as Refused."""
+        assert not self._expected, "the answers would be those of earlier commands"  # noqa: S101 - a mistake in this program
+        self._send(b"".join(commands), 0)
+        replies = [self._next_reply() for _ in commands]
+        for problem in (self.refusal(reply) for reply in replies if type(reply) is Refused):
+            if isinstance(problem, TargetMoved):
+                raise problem
+        return replies
 
     @property
     def checkpoint_keys(self) -> list[bytes]:

@@ -9,7 +9,6 @@ The target agrees with the relay, so no comparison of these two finds what Redis
 Only a source that has run these commands is read.
 """
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
@@ -21,7 +20,7 @@ from topologies.errors import CheckFailed
 from topologies.migration.server_flow import Flow
 from topologies.migration.source_facts import count_calls, count_expiring_hashes
 from topologies.migration.source_server import Login, SourceServer, binary_connection
-from topologies.migration.stream_commands import Key
+from topologies.migration.stream_commands import Key, by_database
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
 
@@ -142,9 +141,6 @@ def _scan(relay: ScratchConnection, types: Iterable[bytes]) -> Iterator[Key]:
 
 
 def _in_batches(keys: Iterable[Key]) -> Iterator[tuple[int, Sequence[bytes]]]:
-    by_database = defaultdict(list)
-    for database, name in keys:
-        by_database[database].append(name)
-    for database, names in by_database.items():
+    for database, names in by_database(keys).items():
         for start in range(0, len(names), BATCH):
             yield database, names[start : start + BATCH]

@@ -14,6 +14,8 @@ EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
 """How Redis and Valkey count the hashes with fields that expire, in INFO keyspace."""
 SCRIPT_ENGINE = "lua"
 """Valkey 9.1 lists it among its modules."""
+VECTOR_SETS = "vectorset"
+"""The name of the module that every Redis 8 has, and of its type."""
 
 
 @dataclass(frozen=True)

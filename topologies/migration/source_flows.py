@@ -40,6 +40,7 @@ WORTHWHILE = 0.8
 """Another round before writes pause has to leave at most this part of the keys, or of the changes, for the pause."""
 MOST_COMPARISONS = 8
 MOST_DIFFERENCES = 3
+COMPARING = "comparing all keys with the source's"
 
 
 @dataclass(frozen=True)
@@ -121,7 +122,7 @@ class Flows:
         for _ in range(MOST_COMPARISONS):
             try:
                 if not self.is_compared:
-                    self._say("comparing all keys with the source's")
+                    self._say(COMPARING)
                     self._compare_everything()
                 self._compare_until(FEW_KEYS if until_few else None)
                 if self.is_compared:

@@ -7,6 +7,7 @@ Commands reach the target late, by hours when no process runs, and the target ex
 result depends on what a key holds comes after a *guard*, with which the target checks that the key is still there (apply.lua).
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -74,6 +75,13 @@ def key_positions(reply: Sequence[Any]) -> dict[bytes, KeyPositions]:
         found[name.upper().replace(b"|", b" ")] = KeyPositions(first, last, step, b"movablekeys" in flags)
         found |= key_positions(more[3]) if len(more) > 3 else {}
     return found
+
+
+def by_database(keys: Iterable[Key]) -> dict[int, list[bytes]]:
+    names: dict[int, list[bytes]] = defaultdict(list)
+    for database, name in keys:
+        names[database].append(name)
+    return names
 
 
 def is_change(command: Command) -> bool:

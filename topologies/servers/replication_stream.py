@@ -18,7 +18,7 @@ ACKNOWLEDGE_SECONDS = 1.0
 Command = list[bytes]
 
 
-def packed(*words: str | bytes) -> bytes:
+def packed(*words: str | bytes | int) -> bytes:
     """A command as it is on the wire."""
     wire: bytes = hiredis.pack_command(words)  # type: ignore[arg-type]  # its type hints allow a single word
     return wire

@@ -22,7 +22,7 @@ PACKED = 3
 
 
 class Server:
-    """A scratch server: SCAN gives `STEP` keys at a time, a pack at most `PACKED` of those asked for."""
+    """A scratch server: SCAN gives `STEP` keys at a time, the script at most `PACKED` of their values."""
 
     notes_database = 16
 
@@ -59,8 +59,8 @@ class Server:
             following = at + STEP if at + STEP < len(KEYS) else 0
             return [str(following).encode(), KEYS[at : at + STEP]]
         if word == "EVAL_RO":
-            keys = more[4:]
-            return [b" ".join(keys[:PACKED]), len(keys[:PACKED]), len(keys[:PACKED]), []]
+            keys = more[4:][:PACKED]
+            return [[b"value"] * len(keys), [-1] * len(keys), b"s" * len(keys), []]
         return b"OK"
 
 
@@ -75,7 +75,9 @@ class Target:
         self.left -= 1
         if self.left == 0:
             raise TargetMoved("it is gone")
-        self.keys += commands.split(b" ") if count else []
+        keys = [line for line in commands.split(b"\r\n") if line.startswith(b"key:")]
+        assert len(keys) == count
+        self.keys += keys
 
     def settle(self) -> None: ...
 

@@ -39,7 +39,7 @@ def test_what_applications_write_while_the_source_is_read_is_not_deleted(monkeyp
         monkeypatch.setattr(copy_and_follow, name, mock)
     mocks["_is_closed_for"].return_value = False
     monkeypatch.setattr(copy_and_follow, "require_empty", require_empty)
-    monkeypatch.setattr(copy_and_follow, "_connect", lambda *_: ([SimpleNamespace(server=None)], None))
+    monkeypatch.setattr(copy_and_follow, "_connect", lambda *_: ([MagicMock()], None))
     monkeypatch.setattr(copy_and_follow, "close_nodes", lambda *arguments: arguments[-1]())
     with pytest.raises(HoldsData):
         copy_and_follow._begin(SOURCE, ACCESS, replace=False, again=True, say=lambda _: None, report=lambda _: None)

@@ -25,9 +25,9 @@ def test_a_key_whose_last_change_the_target_refused_is_copied_again(answered_by:
     flow._writers, flow._checkpoint = {"node-1": writer}, Checkpoint("id", 7, 0)
     copied: list[Key] = []
 
-    def bring(keys: Iterable[Key], again: bool) -> None:
+    def bring(database: int, keys: Iterable[bytes], again: bool) -> None:
         assert again
-        copied.extend(keys)
+        copied.extend((database, key) for key in keys)
         flow._router.stale.clear()
 
     monkeypatch.setattr(flow, "_bring", bring)

@@ -6,9 +6,9 @@ compared with each other and with what the stack can hold. Keys of modules are c
 
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from functools import partial, reduce
 from itertools import combinations
@@ -21,6 +21,7 @@ from topologies.data.copy.snapshot_requirements import (
     loaded_keys,
     memory_by_target,
     read_libraries,
+    server_fields,
     shared_key,
     used_databases,
     used_slots,
@@ -40,7 +41,7 @@ from topologies.health.observation import observe
 from topologies.progress import Report
 from topologies.servers.capacity import Capacity, read_capacity
 from topologies.servers.node_connections import Fleet
-from topologies.servers.replies import databases_with_keys
+from topologies.servers.replies import data_memory_bytes, databases_with_keys
 from topologies.stack.inventory import Access
 from topologies.waiting import Wait, wait_until
 
@@ -239,15 +240,27 @@ def require_room(access: Access, shards: TargetShards, sources: Sequence[Scratch
         raise InvalidInput(f"{problem}, which no stack of another shape can hold together. Nothing was changed")
     if indexes := set[str]().union(*(one.ask_once(lambda session: index_names(session.ask)) for one in sources)):
         require_indexes(indexes, _ask_targets(access, shards, lambda target: index_names(target.ask)), access.inventory.stack)
-    needed: dict[str, float] = dict.fromkeys(capacities, 0.0)
-    for found in _each(sources, lambda one, _: one.ask_once(lambda session: memory_by_target(session, shards))):
-        for name, size in found.items():
-            needed[name] += size
-    for name, size in needed.items():
-        if problem := capacities[name].memory_problem(size):
-            raise CheckFailed(f"{name} {problem}. Nothing was changed; raise memory.maxmemory or give the target more shards")
-    require_disk(access, needed)
+    _require_space(access, shards, capacities, sources)
     require_writable(access, shards)
+
+
+def _require_space(
+    access: Access, shards: TargetShards, capacities: Mapping[str, Capacity], sources: Sequence[ScratchServer]
+) -> None:
+    """Keys are measured one by one only when a primary could not hold all of them."""
+
+    def require(needed: Mapping[str, float]) -> None:
+        for name, size in needed.items():
+            if problem := capacities[name].memory_problem(size):
+                raise CheckFailed(f"{name} {problem}. Nothing was changed; raise memory.maxmemory or give the target more shards")
+        require_disk(access, needed)
+
+    everything = sum(data_memory_bytes(one.ask_once(server_fields)) for one in sources)
+    with suppress(CheckFailed):
+        require(dict.fromkeys(capacities, everything))
+        return
+    found = _each(sources, lambda one, _: one.ask_once(lambda session: memory_by_target(session, shards)))
+    require({name: sum(sizes.get(name, 0) for sizes in found) for name in capacities})
 
 
 def require_empty(access: Access, shards: TargetShards) -> None:

@@ -5,22 +5,19 @@ writes the same keys with the same values.
 """
 
 import json
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import Any
 
+from topologies.data.copy.key_values import LARGE_BYTES, READ_VALUES, KeyValues
 from topologies.data.copy.large_keys import copy_in_parts
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.copy.target_shards import TargetConnection, TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.servers.node_connections import Refused
 
-PACK = (Path(__file__).parent / "pack.lua").read_bytes()
-PACK_BYTES = 1 << 20
-LARGE_BYTES = 16 << 20
-"""Larger keys are copied in parts, so that neither memory here nor a single command grows with them."""
+READ_BYTES = 1 << 20
 SCAN_COUNT = 2000
 STEPS_PER_NOTE = 5
 
@@ -90,8 +87,8 @@ def stream(
 class _Batch:
     """The keys that are copied between two notes: `STEPS_PER_NOTE` steps of SCAN.
 
-    The scratch server packs keys while those that it packed before are sent to the targets. `_pending` are the requests that it
-    has not answered yet, in order: None for a step of SCAN, else a target and its keys to pack.
+    The scratch server reads keys while those that it read before are sent to the targets. `_pending` are the requests that it
+    has not answered yet, in order: None for a step of SCAN, else a target and its keys to read.
     """
 
     def __init__(
@@ -115,10 +112,10 @@ class _Batch:
                     cursor, steps = following.decode(), steps + 1
                     if cursor != "0" and steps < STEPS_PER_NOTE:
                         self._request_step(cursor)
-                    for name, keys in self._by_target(found).items():
-                        self._request_pack(name, keys)
+                    for name, keys in self._shards.split(found).items():
+                        self._request_values(name, keys)
                 else:
-                    self._send(*request, *reply)
+                    self._send(*request, reply)
         except BaseException:
             self._session.skip(len(self._pending))  # the connection is used again after a failover of a target
             raise
@@ -143,22 +140,19 @@ class _Batch:
         self._session.send("SCAN", cursor, "COUNT", SCAN_COUNT)
         self._pending.append(None)
 
-    def _request_pack(self, name: str, keys: list[bytes]) -> None:
-        self._session.send("EVAL_RO", PACK, 0, PACK_BYTES, LARGE_BYTES, *keys)
+    def _request_values(self, name: str, keys: list[bytes]) -> None:
+        self._session.send("EVAL_RO", READ_VALUES, 0, READ_BYTES, LARGE_BYTES, *keys)
         self._pending.append((name, keys))
 
-    def _by_target(self, keys: list[bytes]) -> dict[str, list[bytes]]:
-        groups: dict[str, list[bytes]] = defaultdict(list)
-        for key in keys:
-            groups[self._shards.node_of(key)].append(key)
-        return groups
-
-    def _send(self, name: str, keys: list[bytes], commands: bytes, count: int, packed: int, large: list[Any]) -> None:
-        if rest := keys[packed:]:
-            self._request_pack(name, rest)
-        self._targets[name].push(commands, count)
-        self._large += [(self._targets[name], key, kind.decode(), int(expiry)) for key, kind, expiry in large]
-        self._count(count, len(commands))
+    def _send(self, name: str, keys: list[bytes], reply: list[Any]) -> None:
+        values = KeyValues.of(keys, reply)
+        if rest := keys[len(values.keys) :]:
+            self._request_values(name, rest)
+        commands = values.write_commands()
+        wire = b"".join(commands)
+        self._targets[name].push(wire, len(commands))
+        self._large += [(self._targets[name], *large) for large in values.large]
+        self._count(len(commands), len(wire))
 
     def _count(self, keys: int, size: int) -> None:
         self.keys += keys

@@ -1,10 +1,12 @@
 """Where keys are copied to: the present primaries of a stack, and connections that take commands ready for the wire."""
 
-from collections.abc import Mapping
+from binascii import crc_hqx
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from redis.crc import key_slot
+from redis.crc import REDIS_CLUSTER_HASH_SLOTS, key_slot
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import look
@@ -21,6 +23,7 @@ PRIMARY_CHANGED = (
 )  # fmt: skip
 """Parts of errors after which another node is the primary, or will be soon. redis-py removes the code from most errors."""
 REPLY_BYTES = 1 << 16
+HASH_TAG = ord("{")
 
 
 class TargetMoved(Unreachable):
@@ -37,6 +40,15 @@ class TargetShards:
     def node_of(self, key: bytes) -> str:
         """The name of the primary that a key belongs to."""
         return self.owners[key_slot(key)] if self.owners else self.primaries[0]
+
+    def split(self, keys: Iterable[bytes]) -> dict[str, list[bytes]]:
+        """Keys by the name of their primary. Most keys have no hash tag, and `key_slot` takes twice as long as their checksum."""
+        groups: dict[str, list[bytes]] = defaultdict(list)
+        owners = self.owners
+        for key in keys:
+            is_plain = owners and HASH_TAG not in key
+            groups[owners[crc_hqx(key, 0) % REDIS_CLUSTER_HASH_SLOTS] if is_plain else self.node_of(key)].append(key)
+        return groups
 
 
 def find_targets(access: Access) -> TargetShards:
