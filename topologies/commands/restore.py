@@ -1,7 +1,7 @@
 """Restores a backup into a running stack, which is closed to applications until its data is verified.
 
-usage: redis-topologies restore --stack NAME [--from ID|latest] [--to NAME] [--replace | --rebuild] [--shard N] [--open-early]
-[--json]
+usage: redis-topologies restore --stack NAME [--from ID|latest] [--to NAME] [--replace | --rebuild] [--shard N] [--json]
+                                [--compare-digest | --open-early]
        redis-topologies restore --stack NAME --at TIME [--to NAME] [--replace] [--json]    a second of the archive (archive.py)
        redis-topologies restore --stack NAME --to NEW --shards N [--from ID|latest]        a new cluster of N shards with that
        data
@@ -21,7 +21,7 @@ from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.manifest import Manifest, gaps
-from topologies.backup.restore.by_files import FileRestoreResult
+from topologies.backup.restore.by_files import FileRestoreResult, Proof
 from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.digest_check import not_compared
 from topologies.backup.restore.into_running_stack import abandon, restore
@@ -62,6 +62,9 @@ def main(
     open_early: Annotated[
         bool, typer.Option("--open-early", help="Let applications in once the files are loaded; no digest is compared then.")
     ] = False,
+    compare_digest: Annotated[
+        bool, typer.Option("--compare-digest", help="Read every key before the stack opens, even where its files prove the data.")
+    ] = False,
     give_up: Annotated[
         bool, typer.Option("--abandon", help="Give up an unfinished restore: open the stack with the data that it holds now.")
     ] = False,
@@ -70,7 +73,7 @@ def main(
     """Bring the data of a backup into a running stack: by files where its shape is the same, else key by key."""
     given = {
         "--from": backup != LATEST, "--at": at, "--to": to, "--replace": replace, "--rebuild": rebuild_first, "--shard": shard,
-        "--shards": shards, "--open-early": open_early, "--abandon": give_up,
+        "--shards": shards, "--open-early": open_early, "--compare-digest": compare_digest, "--abandon": give_up,
     }  # fmt: skip
     _refuse_combinations({option for option, value in given.items() if value})
     is_made = shards is not None and to is not None and at is None and is_new(stack.project, to)
@@ -96,13 +99,15 @@ def main(
             require_restorable(manifest, target.inventory)
             made = rebuild(target, manifest)
             make_console(stderr=True).print(made or "no node is missing")
-        _restore_into_running(backups, target, manifest, replace, open_early, shard, as_json)
+        proof: Proof = "none" if open_early else "digest" if compare_digest else "files"
+        _restore_into_running(backups, target, manifest, replace, proof, shard, as_json)
 
 
 GOES_WITH: dict[str, set[str]] = {
     "--abandon": set(),
     "--at": {"--to", "--replace", "--shards"},
-    "--shard": {"--from", "--to", "--replace", "--rebuild", "--open-early"},
+    "--shard": {"--from", "--to", "--replace", "--rebuild", "--open-early", "--compare-digest"},
+    "--compare-digest": {"--from", "--to", "--replace", "--rebuild", "--shard", "--shards"},
 }
 """Options that go together with few others."""
 
@@ -122,9 +127,9 @@ def _abandon(stack: Stack, as_json: bool) -> None:
 
 
 def _restore_into_running(
-    backups: StackBackups, target: Access, manifest: Manifest, replace: bool, open_early: bool, shard: int | None, as_json: bool
+    backups: StackBackups, target: Access, manifest: Manifest, replace: bool, proof: Proof, shard: int | None, as_json: bool
 ) -> None:
-    done = restore(backups, target, manifest, replace, make_console(stderr=True).print, open_early, shard)
+    done = restore(backups, target, manifest, replace, make_console(stderr=True).print, proof, shard)
     if isinstance(done, CopyResult):
         if as_json:
             named = {"backup": manifest.id, "stack": target.inventory.stack}
@@ -148,7 +153,8 @@ def show(done: FileRestoreResult) -> None:
     times = ", ".join(f"{names.get(step, step)} after {seconds:.1f} s" for step, seconds in steps(done).items())
     proof = "no digest was compared"
     if done.comparison:
-        proof = f"digest as in the catalogue, {done.comparison.compared:,} keys"
+        how = "proven by checksums and key counts" if done.by_files else f"{done.comparison.compared:,} keys"
+        proof = f"digest as in the catalogue, {how}"
         proof += not_compared(done.comparison.left_out, done.comparison.left_out_fields, done.comparison.left_out_values)
     make_console().print(f"restored backup {done.backup} into stack {done.stack}: {done.key_count:,} keys, {proof}; {times}")
 
@@ -188,6 +194,7 @@ def as_data(done: FileRestoreResult) -> dict[str, Any]:
         "stack": done.stack,
         "shards": {name: shard.shard for name, shard in done.files.items()},
         "keys": done.keys,
+        "proven_by_files": done.by_files,
         **as_common_data(done),
     }
 

@@ -64,6 +64,8 @@ DUMP_SECONDS = 600.0
 """DUMP takes longer than in proportion: 40 s for a key of 300 MB on a busy machine."""
 POLL_SECONDS = 0.05
 DIRECT_SECONDS = 0.5
+YIELD = "chrt --batch --sched-runtime 100000000 --pid 0 $$ >/dev/null 2>&1 || true\n"
+"""With a long time slice, nodes that wake up interrupt this server. Where that cannot be asked for, they wait a little longer."""
 FIRST_TO_BE_KILLED = 1000
 """When the machine runs out of memory, the kernel ends this server, and not a node of a stack."""
 
@@ -176,7 +178,7 @@ def scratch_server(
         container = _find_left_behind(engine, kind, stack, content)
         if container is None:
             owned_objects.remove_abandoned(engine, kind, stack)
-            container = _create(engine, stack, purpose, image, _cut(content) + command, content)
+            container = _create(engine, stack, purpose, image, YIELD + _cut(content) + command, content)
     except ImageNotFound:
         engine.close()
         raise Unreachable(

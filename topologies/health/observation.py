@@ -182,6 +182,12 @@ class Observation:
         """Nodes that are closed to applications because a restore has not ended."""
         return tuple(node for node in self.nodes if node.closed_for)
 
+    @property
+    def has_opened_primaries(self) -> bool:
+        """Whether a restore has opened the primaries, and only replicas are closed. Another one would discard their writes."""
+        is_replica = [not node.is_primary and not is_for_migration(node.closed_for) for node in self.closed_nodes]
+        return bool(is_replica) and all(is_replica) and any(node.is_primary for node in self.nodes)
+
     def require_open(self, action: str) -> None:
         """Raises Busy when part of the stack is closed for a restore: then `action` has to wait for the end of that."""
         if self.closed_nodes:
@@ -193,6 +199,11 @@ def closed_reason(observation: Observation) -> str:
     names = ", ".join(node.name for node in observation.closed_nodes)
     backups = ", ".join(sorted({(node.closed_for or "").removeprefix(CHECK) for node in observation.closed_nodes}))
     are = "is" if len(observation.closed_nodes) == 1 else "are"
+    if observation.has_opened_primaries:
+        return (
+            f"{names} of stack {observation.stack} {are} closed to applications until the restored primary is copied; "
+            f"if no restore is running, run `redis-topologies up --stack {observation.stack}`"
+        )
     if is_for_migration(backups):
         return (
             f"{names} of stack {observation.stack} {are} closed to applications, because the {backups.replace('-', ' ', 2)} has "

@@ -22,8 +22,10 @@ WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)
 def find_problems(observation: Observation, inventory: Inventory) -> tuple[Problem, ...]:
     """All problems, those that cost clients most first."""
     found: list[Problem] = []
-    if observation.closed_nodes:
-        closed = tuple(node.name for node in observation.closed_nodes)
+    closed = tuple(node.name for node in observation.closed_nodes)
+    if observation.has_opened_primaries:
+        found.append(PlainProblem("closed", closed, closed_reason(observation)))
+    elif closed:
         name = next(iter(observation.closed_nodes)).closed_for
         remedy = (
             "redis-topologies migrate run --to {stack}" if is_for_migration(name) else "redis-topologies restore --stack {stack}"

@@ -216,6 +216,11 @@ def keys_by_database(fields: Mapping[str, str]) -> dict[int, int]:
     return _by_database(fields, "keys")
 
 
+def expiring_keys(fields: Mapping[str, str]) -> int:
+    """The number of keys with an expiry, from the fields of INFO."""
+    return sum(_by_database(fields, "expires").values())
+
+
 def _by_database(fields: Mapping[str, str], name: str) -> dict[int, int]:
     """A figure about each database that has keys."""
     databases = {int(name[2:]): value for name, value in fields.items() if name.startswith("db") and name[2:].isdigit()}

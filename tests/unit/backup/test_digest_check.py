@@ -29,7 +29,7 @@ def digest(keys: int, total: int, boundaries: tuple[int, ...] = BOUNDARIES) -> D
 
 @contextmanager
 def contents(_place: StackBackups, _made: Manifest, shards: Sequence[ShardRecord], _report: Any) -> Iterator[list[FilesOnVolume]]:
-    yield [FilesOnVolume(str(one.shard), "", "volume", "folder") for one in shards]
+    yield [FilesOnVolume(str(one.shard), "", "volume", "folder") for one in shards[:2]]  # no room for more
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ def jobs(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
 
 def read_as(monkeypatch: pytest.MonkeyPatch, read: Callable[[int, tuple[int, ...]], Digest]) -> None:
     monkeypatch.setattr(
-        digest_check, "digest_snapshot", lambda snapshot, _image, _owner, limits: read(int(snapshot.name), limits)
+        digest_check, "digest_snapshot", lambda snapshot, _image, _owner, limits, *_: read(int(snapshot.name), limits)
     )
 
 

@@ -54,10 +54,10 @@ def test_the_result_has_its_type_and_progress_becomes_lines(job):
 
 
 def test_a_prepared_job_continues_after_the_caller_has_acted(job):
-    job(protocol.Prepared(), protocol.Line("swapped"), protocol.Done(None))
+    job(protocol.Prepared(), protocol.Line("swapped"), protocol.Swapped(), protocol.Done({}))
     steps = []
     run_job.run_job(
-        BACKUPS, EXCHANGE, steps.append, on_prepared=lambda: steps.append("stop"), on_done=lambda: steps.append("start")
+        BACKUPS, EXCHANGE, steps.append, on_prepared=lambda: steps.append("stop"), on_swapped=lambda: steps.append("start")
     )
     assert steps == ["stop", "swapped", "start"]
 

@@ -5,6 +5,7 @@ import sys
 
 import pytest
 
+from topologies.backup.job import resource_limits
 from topologies.backup.job.resource_limits import CATCH_UP_SECONDS, LEAST_BYTES, PORTION_SECONDS, RateLimit
 from topologies.byte_sizes import MIB
 
@@ -78,3 +79,10 @@ def test_a_backup_leaves_half_of_the_processors_to_the_servers() -> None:
     )
     had, left = map(int, subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout.split())
     assert left == max(1, had // 2)
+
+
+@pytest.mark.parametrize(("memory", "disk", "count"), [(600, 30, 3), (599, 30, 2), (600, 29, 2), (1, 1, 1)])
+def test_as_many_snapshots_are_read_at_once_as_memory_and_disk_allow(monkeypatch, tmp_path, memory, disk, count):
+    monkeypatch.setattr(resource_limits, "_available_memory_bytes", lambda: memory)
+    monkeypatch.setattr(resource_limits, "is_left_to_servers", lambda _folder, _factor, size: size > disk)
+    assert resource_limits.fitting(tmp_path, [10] * 3, [100] * 3) == count

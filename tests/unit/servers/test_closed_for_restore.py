@@ -312,6 +312,13 @@ def test_a_closed_stack_serves_nobody_whatever_its_shape_and_other_work_has_to_w
         observation.require_open("a repair")
 
 
+def test_nobody_is_told_to_restore_again_over_a_primary_that_is_open() -> None:
+    states = replicated(INVENTORY)
+    found = verdict(observed(INVENTORY, {**states, "node-2": replace(states["node-2"], closed_for=BACKUP)}), INVENTORY)
+    assert found.state is StackState.DEGRADED
+    assert "run `redis-topologies up" in found.reasons[0]
+
+
 @pytest.mark.parametrize("topology", ["replication", "cluster"])
 def test_a_replica_is_closed_exactly_when_its_primary_is(topology: str) -> None:
     inventory = inventory_of(topology, **({"replicas": 1} if topology == "cluster" else {}))

@@ -1,6 +1,7 @@
 """What a backup job or the agent works with: its stack, the repository and the backups in it."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.protocol import JobSetup, Watch
@@ -85,10 +86,10 @@ class JobContext:
         if entry.manifest is None:
             return None
         read = uncached.read_text if uncached else self._text
-        found = Manifest.model_validate_json(read(entry.manifest, MANIFEST_FILE))
-        if entry.digest is None:
-            return found
-        return found.model_copy(update={"digest": json.loads(read(entry.digest, "digest.json"))})
+        with ThreadPoolExecutor(1) as beside:  # each start of restic takes half a second
+            digest = beside.submit(read, entry.digest, "digest.json") if entry.digest else None
+            found = Manifest.model_validate_json(read(entry.manifest, MANIFEST_FILE))
+        return found.model_copy(update={"digest": json.loads(digest.result())}) if digest else found
 
     def damage(self, entry: BackupEntry) -> str:
         """Why a complete backup is not usable: its manifest is unreadable, snapshots are missing, or its last verification

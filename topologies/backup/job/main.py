@@ -4,6 +4,7 @@ One job at a time changes the repository. The kernel releases its lock when the 
 """
 
 import contextlib
+import gc
 import hashlib
 import os
 import signal
@@ -29,9 +30,10 @@ from topologies.backup.job.protocol import (
     Message,
     Prepared,
     Request,
+    Swapped,
     WantedFile,
 )
-from topologies.backup.job.resource_limits import is_left_to_servers, leave_processors_to_servers
+from topologies.backup.job.resource_limits import fitting, is_left_to_servers, leave_processors_to_servers
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners
 from topologies.backup.point_in_time.archiver import archive_repository
 from topologies.backup.point_in_time.restore_plan import NodeArchive
@@ -141,11 +143,11 @@ def do_show(job: JobContext, request: protocol.Show) -> Manifest:
     return job.found(request.backup, request.to_restore)
 
 
-def do_exchange(job: JobContext, request: protocol.Exchange) -> None:
+def do_exchange(job: JobContext, request: protocol.Exchange) -> dict[str, str]:
     job.require_repository()
     job.home.note_restore(request.backup)
     filled = [file.node for file in request.wanted]
-    fetch(job.repository, request.wanted, request.aof, job.report, job.watch)
+    stamps = fetch(job.repository, request.wanted, request.aof, job.report, job.watch)
     try:
         _send(Prepared())
         _CONFIRMED.wait()
@@ -153,12 +155,17 @@ def do_exchange(job: JobContext, request: protocol.Exchange) -> None:
         discard(filled)
         raise
     signal.signal(signal.SIGTERM, signal.SIG_IGN)  # else some nodes would have their old data, some the new, and one perhaps none
-    swap(filled, request.emptied, request.backup)
+    swap(filled, request.emptied, request.backup, on_swapped=lambda: _send(Swapped()))
+    return stamps
 
 
-def do_extract(job: JobContext, request: protocol.Extract) -> None:
+def do_extract(job: JobContext, request: protocol.Extract) -> int:
     job.require_repository()
-    size = sum(file.bytes for file in request.wanted)
+    wanted = request.wanted
+    if request.memory_bytes is not None:
+        wanted = wanted[: fitting(FILES, [file.bytes for file in wanted], request.memory_bytes)]
+        leave_processors_to_servers()
+    size = sum(file.bytes for file in wanted)
     if is_left_to_servers(FILES, more_bytes=size):
         raise Unreachable(
             f"the Docker host has too little disk for {format_bytes(size)} of files that scratch servers load, because the nodes "
@@ -167,8 +174,9 @@ def do_extract(job: JobContext, request: protocol.Extract) -> None:
     if request.restoring:
         job.home.note_restore(request.restoring)
     with ThreadPoolExecutor(EXTRACT_WIDTH) as pool:
-        list(pool.map(lambda file: _extract(job, file), request.wanted))
+        list(pool.map(lambda file: _extract(job, file), wanted))
     give_to_scratch_servers()
+    return len(wanted)
 
 
 def _extract(job: JobContext, wanted: WantedFile) -> None:
@@ -263,6 +271,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
 
 def main() -> None:
     """Carry out one request. Ends early when standard input ends, because the caller is gone."""
+    gc.freeze()  # else the end of the process, for which the caller waits, visits all that was imported
     setup = JobSetup.model_validate_json(sys.stdin.buffer.readline())
     request = protocol.decode(sys.stdin.buffer.readline(), Request)
     signal.signal(signal.SIGTERM, _interrupt)

@@ -44,6 +44,7 @@ class Request(Generic[R]):
     is_background: ClassVar[bool] = False
     """Runs at low CPU priority. Somebody waits for the others, above all for a restore."""
     locks_repository: ClassVar[bool] = False
+    reads_nodes: ClassVar[bool] = False
     operation: ClassVar[str] = ""
     """The name under which monitoring shows it while it runs."""
 
@@ -114,7 +115,7 @@ class KeyOrigin:
 
 @dataclass(frozen=True)
 class Create(Request[Manifest]):
-    is_background = locks_repository = True
+    is_background = locks_repository = reads_nodes = True
     operation = "backup"
 
 
@@ -201,8 +202,11 @@ class WantedFile:
 
 
 @dataclass(frozen=True)
-class Exchange(Request[None]):
-    """Write files beside those of the nodes, send `Prepared`, then swap them in and remove the data of the `emptied` nodes."""
+class Exchange(Request[dict[str, str]]):
+    """Write files beside those of the nodes, send `Prepared`, then swap them in, empty the `emptied` nodes and send `Swapped`.
+
+    Returns the stamp of each checked file, by node.
+    """
 
     backup: str
     wanted: list[WantedFile]
@@ -211,12 +215,16 @@ class Exchange(Request[None]):
 
 
 @dataclass(frozen=True)
-class Extract(Request[None]):
-    """Write snapshots onto the volume for scratch servers. The backup that is named by `restoring` is not pruned for a while."""
+class Extract(Request[int]):
+    """Write snapshots onto the volume for scratch servers. The backup that is named by `restoring` is not pruned for a while.
+
+    With the `memory_bytes` that each needs, only as many as the Docker host has room for at once. Returns how many.
+    """
 
     is_background = True
     wanted: list[WantedFile]
     restoring: str | None = None
+    memory_bytes: list[int] | None = None
 
 
 @dataclass(frozen=True)
@@ -268,6 +276,11 @@ class Heartbeat(Message):
 @dataclass(frozen=True)
 class Prepared(Message):
     """The job changes nothing until the caller answers with a line."""
+
+
+@dataclass(frozen=True)
+class Swapped(Message):
+    """The nodes may start, while the job deletes their old files."""
 
 
 @dataclass(frozen=True)

@@ -9,10 +9,12 @@ import ctypes
 import os
 import shutil
 import struct
+import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate
 from pathlib import Path
 
 MEMORY_MIB = 1024
@@ -38,18 +40,35 @@ def is_left_to_servers(folder: Path, factor: int = 1, more_bytes: int = 0) -> bo
     return disk.free - more_bytes < factor * min(SERVERS_PART * disk.total, SERVERS_BYTES)
 
 
-def leave_processors_to_servers() -> None:
-    """Let this thread, and what it starts, use only half of the processors, and yield there to any process that wakes up.
+def fitting(folder: Path, file_bytes: Sequence[int], memory_bytes: Sequence[int]) -> int:
+    """How many of the first snapshots fit into `folder`, and together into half of the free memory; at least one."""
+    spare = _available_memory_bytes() / 2
+    sums = zip(accumulate(file_bytes), accumulate(memory_bytes), strict=True)
+    return max(1, sum(memory <= spare and not is_left_to_servers(folder, 2, size) for size, memory in sums))
 
-    CPU shares of the container are not enough: a server that wakes up would wait for the end of a time slice. Since Linux 6.12 it
-    interrupts a process that has asked for a longer slice; SCHED_IDLE gives way only within its own container, and made it worse.
-    """
+
+def _available_memory_bytes() -> int:
+    kibibytes = dict(line.split()[:2] for line in Path("/proc/meminfo").read_text().splitlines())
+    return int(kibibytes.get("MemAvailable:", 0)) * 1024
+
+
+def leave_processors_to_servers() -> None:
+    """Let this thread, and what it starts, use only half of the processors, and yield there to any process that wakes up."""
     with contextlib.suppress(OSError):  # not every engine allows that
         processors = sorted(os.sched_getaffinity(0))
         os.sched_setaffinity(0, processors[-max(1, len(processors) // 2) :])
-    if call := SCHED_SETATTR.get(os.uname().machine):
+    yield_to_servers(NICE)
+
+
+def yield_to_servers(nice: int = 0) -> None:
+    """Let any process that wakes up interrupt this thread, and what it starts. Without `nice`, it keeps its share of the CPU.
+
+    CPU shares are not enough: a server that wakes up would wait for the end of a time slice. Since Linux 6.12 it interrupts a
+    process that has asked for a longer slice; SCHED_IDLE gives way only within its own container, and starves.
+    """
+    if sys.platform == "linux" and (call := SCHED_SETATTR.get(os.uname().machine)):
         # struct sched_attr: size, policy, flags, nice, priority, runtime (the slice), deadline, period, two limits
-        request = struct.pack("IIQiIQQQII", 56, os.SCHED_BATCH, 0, NICE, 0, SLICE_NANOSECONDS, 0, 0, 0, 0)
+        request = struct.pack("IIQiIQQQII", 56, os.SCHED_BATCH, 0, nice, 0, SLICE_NANOSECONDS, 0, 0, 0, 0)
         ctypes.CDLL(None).syscall(call, 0, request, 0)  # a refusal changes nothing
 
 

@@ -24,7 +24,19 @@ from topologies.backup.docker_objects import (
     repository_mount,
 )
 from topologies.backup.job.priority import LOW_SHARES, raised_when_starving
-from topologies.backup.job.protocol import Done, Failed, Line, Message, Prepared, Request, Transfer, Watch, decode, encode
+from topologies.backup.job.protocol import (
+    Done,
+    Failed,
+    Line,
+    Message,
+    Prepared,
+    Request,
+    Swapped,
+    Transfer,
+    Watch,
+    decode,
+    encode,
+)
 from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.stack_backups import StackBackups
 from topologies.byte_sizes import format_bytes
@@ -69,12 +81,11 @@ def run_job(
     *,
     watch: Watch | None = None,
     on_prepared: Callable[[], None] = lambda: None,
-    on_done: Callable[[], None] = lambda: None,
+    on_swapped: Callable[[], None] = lambda: None,
 ) -> T:
     """Run one job and return its result. Raises JobFailed, or Unreachable when the job could not start.
 
-    Without `watch`, transfers are reported as lines. If `on_prepared` raises, the job changes nothing. `on_done` is called
-    before the job's container has ended, which takes a moment.
+    Without `watch`, transfers are reported as lines. If `on_prepared` raises, the job changes nothing.
     """
 
     def handle(message: Message) -> None:
@@ -87,8 +98,8 @@ def run_job(
                 report(f"{name}: {format_bytes(done)} of about {format_bytes(total)}")
             case Prepared():
                 on_prepared()
-            case Done():
-                on_done()
+            case Swapped():
+                on_swapped()
 
     with contextlib.closing(docker_client(LOCAL_HOST)) as client:
         provide_image(client, CLIENT_IMAGE)
@@ -106,8 +117,9 @@ def job_description(backups: StackBackups, request: Request[Any], number: int) -
     volumes = {str(HOME): backups.home or home_volume(stack), **backups.volumes}
     if backups.uses_repository and (source := repository_mount(stack, backups.settings)):
         volumes[LOCAL] = source
-    network, address = DEFAULT_NETWORK if access or backups.settings.is_remote else NO_NETWORK, None
-    if access and not access.inventory.is_on_hosts:  # otherwise this engine is not in the stack's network
+    needs_network = request.reads_nodes or backups.settings.is_remote  # joining and leaving one takes time
+    network, address = DEFAULT_NETWORK if needs_network else NO_NETWORK, None
+    if needs_network and access and not access.inventory.is_on_hosts:  # otherwise this engine is not in the stack's network
         network, address = access.inventory.network.name, access.inventory.network.address(JOB_OCTETS[number])
     return ContainerDescription(
         image=CLIENT_IMAGE,

@@ -1,15 +1,20 @@
 """Restores a backup into a running stack with the same shards, by exchanging the files of its nodes.
 
 Every file is fetched and checked beside the old one while the nodes still run. Then the nodes are closed to applications, killed
-(a clean stop would hand over or save), and started with the new files. They open when the data was compared with the backup's.
+(a clean stop would hand over or save), and started with the new files. They open when their data is proven to be the
+backup's: by the files that they have loaded, or else by its digest.
+
 A restore that is interrupted before the kill has changed nothing; later it leaves the nodes closed, each with its old data or the
 new. The same command then does everything again.
 """
 
+import logging
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from dataclasses import replace as replace_fields
+from typing import Literal
 
 from topologies.backup.job.protocol import Exchange, WantedFile
 from topologies.backup.job.run_job import run_job
@@ -20,19 +25,21 @@ from topologies.backup.restore.compatibility import (
     engine_problem,
     require_capacity,
     require_no_data,
+    serving_primaries,
 )
 from topologies.backup.restore.digest_check import compare_with_stack
-from topologies.backup.restore.exchange_files import TARGETS
+from topologies.backup.restore.exchange_files import TARGETS, stamp_command
+from topologies.backup.restore.loaded_files import LoadedNode, doubt
 from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_backup, start_nodes
 from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import open_nodes, telling_what_stays_closed
 from topologies.converge.converge import reach_shape
 from topologies.converge.return_to_shards import return_spare_replicas
-from topologies.data.digest import Comparison
+from topologies.data.digest import Comparison, of_data
 from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined, UsageError
 from topologies.health.observation import ClusterView, Observation, observe
 from topologies.health.shards import live_shard_of, live_shards
-from topologies.hosts.node_containers import Containers
+from topologies.hosts.node_containers import DATA, Containers
 from topologies.monitoring.operations import noted
 from topologies.progress import Report
 from topologies.reshard.journal import discard_restored
@@ -47,6 +54,11 @@ from topologies.waiting import wait_until
 
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
 """Far below the 380 MB/s that were measured: it only limits how long a load is waited for."""
+OPEN = "open to applications; if interrupted from here on, run `redis-topologies up` for the replicas"
+Proof = Literal["files", "digest", "none"]
+"""What a restore needs before it opens the stack. Where files prove nothing, the digest is compared."""
+
+log = logging.getLogger(__name__)
 
 
 @dataclass
@@ -54,7 +66,7 @@ class FileRestoreResult:
     """What a restore did, and when each step was done, in seconds since it began.
 
     `comparison` is None when no digest was compared: the catalogue has none, applications were let in early, or `unproven` says
-    why the data could not be read.
+    why the data could not be read. `by_files`: it follows from the files that were loaded, and no key was read.
     """
 
     backup: str
@@ -68,6 +80,7 @@ class FileRestoreResult:
     open_seconds: float = 0.0
     comparison: Comparison | None = None
     unproven: str = ""
+    by_files: bool = False
 
     @property
     def key_count(self) -> int:
@@ -76,12 +89,11 @@ class FileRestoreResult:
 
 def restore_by_files(
     backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report = lambda _: None,
-    open_early: bool = False, shard: int | None = None, within_up: bool = False,
+    proof: Proof = "files", shard: int | None = None, within_up: bool = False,
 ) -> FileRestoreResult:  # fmt: skip
     """Restore `manifest` (from the repository of `backups`) into the running stack of `access`; see the module.
 
-    With `shard`, only that shard of the stack is restored, and the others go on serving. With `open_early`, applications are let
-    in as soon as the primaries have loaded their files, and no digest is compared. `within_up`: `pulumi up` is what restores.
+    With `shard`, only that shard of the stack is restored, and the others go on serving. `within_up`: `pulumi up` restores.
     Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
     backup does not fit or is damaged, and what `restoring` raises.
     """
@@ -92,11 +104,11 @@ def restore_by_files(
         noted(access.inventory, "restore"),
         telling_what_stays_closed(access, report),
     ):
-        return _restore(backups, access, manifest, replace, report, open_early, shard)
+        return _restore(backups, access, manifest, replace, report, proof, shard)
 
 
 def _restore(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, open_early: bool, shard: int | None
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof, shard: int | None
 ) -> FileRestoreResult:  # fmt: skip
     began = time.monotonic()
     inventory, containers = access.inventory, Containers(access.inventory)
@@ -123,35 +135,95 @@ def _restore(
         report("loading")
         containers.start(primaries)
 
-    wanted = [WantedFile.of(name, record) for name, record in files.items()]
-    exchange = Exchange(
-        manifest.id, wanted, [node.name for node in replicas], inventory.parameters["data"]["appendonly"] == "yes"
-    )
-    run_job(_with_volumes(backups, access), exchange, report, on_prepared=stop_nodes, on_done=start_primaries)
+    wanted, aof = [WantedFile.of(name, record) for name, record in files.items()], _has_aof(inventory)
+    exchange = Exchange(manifest.id, wanted, [node.name for node in replicas], aof)
+    stamps = run_job(_with_volumes(backups, access), exchange, report, on_prepared=stop_nodes, on_swapped=start_primaries)
+    checked = _with_checked_files(containers, primaries, stamps)
     patience = ANSWER_SECONDS + max(one.bytes for one in files.values()) / SLOWEST_LOAD_BYTES_PER_SECOND
-    result.keys = _await_loaded(access, files, patience)
+
+    def loaded() -> dict[str, LoadedNode]:
+        return {name: LoadedNode(info, name in checked, aof) for name, info in _await_loaded(access, files, patience).items()}
+
+    result.keys = _count_keys(loaded(), files)
     result.loaded_seconds = time.monotonic() - began
-    if open_early:
-        open_nodes(access, containers, primaries)
-        result.open_seconds = time.monotonic() - began
+    opening = _Opening(access, containers, manifest, result, primaries, replicas, began, report)
+    if proof == "none":
+        opening.open_primaries()
     _await_serving(access, primaries, patience)
-    containers.start([*replicas, *inventory.sentinels])
-    if not open_early:
-        _verify(result, manifest, access, report)  # before functions of other shards are copied to the restored ones
-        result.verified_seconds = time.monotonic() - began
-    report("waiting for the replicas and sentinels")
-    with Fleet(access) as fleet:
-        _, observation = reach_shape(fleet, access, report)
-    if shard is None:
-        discard_restored(access)  # a primary may refuse writes until it has replicas, and until the sentinels know it
-    result.redundant_seconds = time.monotonic() - began
-    if shard is not None:  # while its replicas were down, the cluster may have given it one of another shard
-        nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, primaries[0].name).nodes]
-    open_nodes(access, containers, nodes)
-    if not open_early:
-        result.open_seconds = time.monotonic() - began
-    return_spare_replicas(access, observation, report)
+    if proof != "none":
+        opening.prove(loaded() if proof == "files" else None)
+    opening.finish(is_whole=shard is None)
     return result
+
+
+@dataclass(frozen=True)
+class _Opening:
+    """The steps from loaded primaries to a stack that is open and has its replicas."""
+
+    access: Access
+    containers: Containers
+    manifest: Manifest
+    result: FileRestoreResult
+    primaries: Sequence[NodeEntry]
+    replicas: Sequence[NodeEntry]
+    began: float
+    report: Report
+
+    def prove(self, loaded: Mapping[str, LoadedNode] | None) -> None:
+        """By the files that were `loaded` if possible, else by the digest. Raises CheckFailed when that differs."""
+        result = self.result
+        if loaded and _is_proven_by_files(self.manifest, self.access, result.files, loaded, self.report):
+            result.comparison, result.by_files = Comparison((), result.key_count, 0, certain=True), True
+        else:
+            self._start_others()  # the replicas copy meanwhile
+            _verify(result, self.manifest, self.access, self.report)
+        result.verified_seconds = time.monotonic() - self.began
+
+    def open_primaries(self) -> None:
+        open_nodes(self.access, self.containers, self.primaries)
+        self.result.open_seconds = time.monotonic() - self.began
+        self.report(OPEN)
+
+    def finish(self, is_whole: bool) -> None:
+        """A single shard opens last, because it gets the functions of the others first."""
+        access, inventory = self.access, self.access.inventory
+        opens_first = is_whole and not self.result.open_seconds and is_safe_without_replicas(inventory.parameters["data"])
+        if opens_first:
+            discard_restored(access)
+            self.containers.start(inventory.sentinels)  # applications find the primary through them
+            self.open_primaries()
+        self._start_others()
+        self.report("waiting for the replicas and sentinels")
+        with Fleet(access) as fleet:
+            _, observation = reach_shape(fleet, access, self.report)
+        if is_whole and not opens_first:
+            discard_restored(access)  # a primary may refuse writes until it has replicas
+        self.result.redundant_seconds = time.monotonic() - self.began
+        nodes = [*self.primaries, *self.replicas]
+        if not is_whole:  # while its replicas were down, the cluster may have given it one of another shard
+            nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, self.primaries[0].name).nodes]
+        open_nodes(access, self.containers, nodes)
+        self.result.open_seconds = self.result.open_seconds or time.monotonic() - self.began
+        return_spare_replicas(access, observation, self.report)
+
+    def _start_others(self) -> None:
+        self.containers.start([*self.replicas, *self.access.inventory.sentinels])
+
+
+def _has_aof(inventory: Inventory) -> bool:
+    return inventory.parameters["data"]["appendonly"] == "yes"
+
+
+def is_safe_without_replicas(parameters: Mapping[str, str]) -> bool:
+    """Whether a primary with these parameters may take writes while its replicas, on the same machine, still copy it. Pure.
+
+    Its writes must survive a crash, it must not ask for replicas, and a cluster must not promote one that has no data.
+    """
+    return (
+        parameters["appendonly"] == "yes"
+        and parameters.get("min-replicas-to-write", "0") == "0"
+        and parameters.get("cluster-replica-validity-factor") != "0"
+    )
 
 
 # ---- before anything is changed ---------------------------------------------------------------------------------------------
@@ -217,11 +289,23 @@ def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
 # ---- after the files were exchanged -----------------------------------------------------------------------------------------
 
 
-def _await_loaded(access: Access, files: Mapping[str, ShardRecord], seconds: float) -> dict[str, int]:
-    """Wait until all primaries have loaded their files; returns how many keys each found.
+def _with_checked_files(containers: Containers, primaries: Collection[NodeEntry], stamps: Mapping[str, str]) -> set[str]:
+    """The running primaries that see, where they load from, the very file whose checksum was right."""
+    command = stamp_command(DATA, _has_aof(containers.inventory))
 
-    Raises CheckFailed when one comes back as something else than a primary with data.
-    """
+    def has_it(node: NodeEntry) -> bool:
+        try:
+            return containers.run(node, command) == stamps[node.name]
+        except CheckFailed as error:  # then the digest decides
+            log.info("the file of %s is unknown: %s", node.name, error)
+            return False
+
+    with ThreadPoolExecutor() as pool:
+        return {node.name for node, found in zip(primaries, pool.map(has_it, primaries), strict=True) if found}
+
+
+def _await_loaded(access: Access, files: Mapping[str, ShardRecord], seconds: float) -> dict[str, Mapping[str, str]]:
+    """Wait until all primaries have loaded their files; returns the fields of INFO of each."""
     loaded: dict[str, Mapping[str, str]] = {}
     with Fleet(access, [access.inventory.node(name) for name in files]) as fleet:
 
@@ -237,14 +321,17 @@ def _await_loaded(access: Access, files: Mapping[str, ShardRecord], seconds: flo
             )
 
         wait_until("all nodes to load their files", missing, round(seconds), POLL_SECONDS)
-    keys = {}
-    for name, fields in loaded.items():
-        if fields["role"] != "master":
+    return loaded
+
+
+def _count_keys(loaded: Mapping[str, LoadedNode], files: Mapping[str, ShardRecord]) -> dict[str, int]:
+    """How many keys each node found. Raises CheckFailed when one came back as something else than a primary with data."""
+    for name, node in loaded.items():
+        if node.info["role"] != "master":
             raise CheckFailed(f"{name} came back as a replica; try the restore again")
-        keys[name] = int(fields["rdb_last_load_keys_loaded"]) + int(fields["rdb_last_load_keys_expired"])
-        if files[name].keys and not keys[name]:
+        if files[name].keys and not node.keys:
             raise CheckFailed(f"{name} has loaded no key, and the backup has about {files[name].keys:,}")
-    return keys
+    return {name: node.keys for name, node in loaded.items()}
 
 
 def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: float) -> None:
@@ -273,6 +360,22 @@ def not_serving(observation: Observation, primaries: Collection[NodeEntry]) -> l
 
     states = [observation.of(node.name) for node in primaries]
     return [one.name for one in states if not one.reachable or (one.cluster and not is_accepted(one.cluster))]
+
+
+def _is_proven_by_files(
+    manifest: Manifest, access: Access, files: Mapping[str, ShardRecord], loaded: Mapping[str, LoadedNode], report: Report
+) -> bool:
+    """Whether the digest need not be read; see loaded_files.py. Each node must still be the primary of its file's slots."""
+    if manifest.digest is None:
+        return False
+    digests = manifest.digest["shards"]
+    serving = serving_primaries(observe(access), access.inventory)
+    for name, shard in files.items():
+        reason = doubt(of_data(digests[str(shard.shard)]), (manifest.engine, manifest.version), loaded[name])
+        if reason or serving.get(name) != shard.slots:
+            report(f"{name} is not proven by its files: {reason or 'it does not serve their slots'}")
+            return False
+    return True
 
 
 def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, report: Report) -> None:

@@ -1,21 +1,26 @@
 """The digest of a backup: scratch servers load its snapshots and read it, the catalogue keeps it, and restores compare with it.
 
-It runs on the machine of the caller, because jobs cannot create containers. The shards are loaded one after the other, so it
-needs as much memory as the largest of them.
+It runs on the machine of the caller, because jobs cannot create containers. It needs as much memory as the largest shard, and
+takes several shards at once only where there is room.
 """
 
+import os
+import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from functools import reduce
 from operator import add
 
 from topologies.backup.job.protocol import Record
+from topologies.backup.job.resource_limits import yield_to_servers
 from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import engine_problem
 from topologies.backup.restore.extract import extracted
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import Comparison, Digest, boundaries_from, compare_copies, compare_until_certain, of_data
+from topologies.data.scratch_content import FilesOnVolume
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, InvalidInput, Undetermined
@@ -43,7 +48,7 @@ def _verify_digest(backups: StackBackups, engine: Engine, manifest: Manifest, re
     known = of_data(manifest.digest) if manifest.digest else None
     boundaries = known.boundaries_ms if known else boundaries_from(time.time_ns() // 1_000_000)
     try:
-        shards = {str(one.shard): _digest(backups, engine, manifest, one, boundaries, report) for one in manifest.shards}
+        shards = _digests(backups, engine, manifest, boundaries, report)
         found = reduce(add, shards.values())
         comparison = compare_copies(known, found) if known else None
         if comparison and comparison.certain:
@@ -57,12 +62,40 @@ def _verify_digest(backups: StackBackups, engine: Engine, manifest: Manifest, re
     return found
 
 
-def _digest(
-    backups: StackBackups, engine: Engine, manifest: Manifest, shard: ShardRecord, boundaries: tuple[int, ...], report: Report
-) -> Digest:
-    report(f"shard {shard.shard}: loading it into a scratch server and reading its digest")
-    with extracted(backups, manifest, [shard], report) as (content,):
-        return digest_snapshot(content, engine, backups.stack, boundaries)
+def _digests(
+    backups: StackBackups, engine: Engine, manifest: Manifest, boundaries: tuple[int, ...], report: Report
+) -> dict[str, Digest]:
+    """The digest of each shard, by its number."""
+    found: dict[str, Digest] = {}
+    while left := manifest.shards[len(found) :]:
+        report("reading the backup from the repository")
+        with extracted(backups, manifest, left, report) as contents:
+            found |= _side_by_side(contents, engine, backups.stack, boundaries, report)
+    return found
+
+
+def _side_by_side(
+    contents: Sequence[FilesOnVolume], engine: Engine, stack: str, boundaries: tuple[int, ...], report: Report
+) -> dict[str, Digest]:
+    """Read snapshots on half of the CPUs. The first failure, or an interrupt, ends the others."""
+    stopping = threading.Event()
+
+    def go_on(_progress: object) -> None:
+        if stopping.is_set():
+            raise Undetermined("the digest was given up")
+
+    def read(content: FilesOnVolume) -> Digest:
+        go_on(None)
+        report(f"shard {content.name}: loading it into a scratch server and reading its digest")
+        return digest_snapshot(content, engine, stack, boundaries, go_on, go_on)
+
+    with ThreadPoolExecutor(max(1, (os.cpu_count() or 1) // 2), "digest", initializer=yield_to_servers) as pool:
+        try:
+            jobs = {pool.submit(read, content): content.name for content in contents}
+            found = {jobs[job]: job.result() for job in as_completed(jobs)}
+        finally:
+            stopping.set()
+    return {content.name: found[content.name] for content in contents}
 
 
 def compare_with_stack(manifest: Manifest, access: Access, targets: Mapping[str, ShardRecord]) -> Comparison | None:

@@ -10,7 +10,7 @@ import os
 import shutil
 import threading
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 from typing import IO
@@ -42,8 +42,8 @@ WIDTH = 4
 
 def fetch(
     repository: Repository, wanted: Sequence[WantedFile], aof: bool, report: Report, watch: Watch, targets: Path = TARGETS
-) -> None:
-    """Write the files beside the old ones.
+) -> dict[str, str]:
+    """Write the files beside the old ones; returns the stamp of each, by node.
 
     Raises CheckFailed when a file is not the one that was stored, Unreachable when a disk is too small; nothing is left then.
     """
@@ -54,8 +54,7 @@ def fetch(
         with ThreadPoolExecutor(WIDTH, thread_name_prefix="fetch") as pool:
             jobs = [pool.submit(_fetch, repository, one, aof, targets / one.node, stopping, report, watch) for one in wanted]
             try:
-                for job in jobs:
-                    job.result()
+                return {one.node: job.result() for one, job in zip(wanted, jobs, strict=True)}
             except OSError as error:
                 stopping.set()
                 raise Unreachable(f"the files of the backup cannot be written: {error.strerror}; nothing was replaced") from None
@@ -74,7 +73,10 @@ def discard(nodes: Iterable[str], targets: Path = TARGETS) -> None:
             shutil.rmtree(targets / name / folder, ignore_errors=True)
 
 
-def swap(filled: Sequence[str], emptied: Sequence[str], backup: str, targets: Path = TARGETS) -> None:
+def swap(
+    filled: Sequence[str], emptied: Sequence[str], backup: str, targets: Path = TARGETS,
+    on_swapped: Callable[[], None] = lambda: None,
+) -> None:  # fmt: skip
     """Close stopped nodes for the restore of `backup`, put the fetched files in place of the old ones, and empty the others.
 
     Files are only renamed until all nodes have theirs, so that this is over in a moment; deleting the old ones may take long.
@@ -91,7 +93,19 @@ def swap(filled: Sequence[str], emptied: Sequence[str], backup: str, targets: Pa
     for name in emptied:
         _set_data_aside(targets / name)
         _sync(targets / name)
+    on_swapped()
     discard((*filled, *emptied), targets)
+
+
+def stamp_command(folder: str, aof: bool) -> str:
+    """The shell command that prints the stamp of the file which a node loads from its data `folder`."""
+    return f"stat -c '%i %s %Y' {folder}/{f'{AOF_FOLDER}/{AOF_BASE}' if aof else RDB}"
+
+
+def _stamp(file: Path) -> str:
+    """What tells a file from all others on its disk, and from later states of it. It stays when the file is renamed."""
+    found = file.stat()
+    return f"{found.st_ino} {found.st_size} {found.st_mtime_ns // 10**9}"
 
 
 def _require_room(wanted: Sequence[WantedFile], targets: Path) -> None:
@@ -111,8 +125,8 @@ def _require_room(wanted: Sequence[WantedFile], targets: Path) -> None:
 
 def _fetch(
     repository: Repository, wanted: WantedFile, aof: bool, folder: Path, stopping: threading.Event, report: Report, watch: Watch
-) -> None:
-    """Write the new files of a node beside its old ones."""
+) -> str:
+    """Write the new files of a node beside its old ones; returns the stamp of the one with the data."""
     began = time.monotonic()
     new = folder / NEW_FILES
     inner = new / AOF_FOLDER if aof else new
@@ -132,6 +146,7 @@ def _fetch(
     for path in (new, inner, target):
         _give_to_owner_of(folder, path)
     report(f"{wanted.node}: {format_bytes(size)} in {time.monotonic() - began:.1f} s")
+    return _stamp(target)
 
 
 def _copy(

@@ -31,13 +31,16 @@ FREE_SECONDS, POLL_SECONDS = 10.0, 0.2
 def extracted(
     backups: StackBackups, manifest: Manifest, shards: Sequence[ShardRecord], report: Report, restoring: bool = False
 ) -> Iterator[list[FilesOnVolume]]:
-    """Snapshots of a backup as content for scratch servers, within the context. `restoring` keeps the backup from being pruned.
+    """Snapshots of a backup as content for scratch servers, within the context.
 
-    Raises CheckFailed for one that is not what was stored.
+    `restoring` takes all, and keeps the backup from being pruned. Otherwise it has the first of `shards`, and as many more as
+    the Docker host has room for. Raises CheckFailed for one that is not what was stored.
     """
     with temporary_volume(backups.stack, report) as volume:
         wanted = [WantedFile.of(str(shard.shard), shard) for shard in shards]
-        run_job(writer(backups, volume), Extract(wanted, manifest.id if restoring else None), report)
+        memory = [shard.used_memory_bytes for shard in shards]
+        request = Extract(wanted, manifest.id) if restoring else Extract(wanted, memory_bytes=memory)
+        shards = shards[: run_job(writer(backups, volume), request, report)]
         databases = database_count(manifest.parameters)
         yield [FilesOnVolume(str(one.shard), f"{one.snapshot}/{one.sha256}", volume, str(one.shard), databases) for one in shards]
 

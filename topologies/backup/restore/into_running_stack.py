@@ -2,7 +2,7 @@
 
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_copy import restore_by_copy
-from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
+from topologies.backup.restore.by_files import FileRestoreResult, Proof, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
 from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import open_next_starts, open_nodes
@@ -16,13 +16,13 @@ from topologies.stack.stack import locks_of
 
 
 def restore(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, open_early: bool = False,
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof = "files",
     shard: int | None = None, within_up: bool = False,
 ) -> FileRestoreResult | CopyResult:  # fmt: skip
     """Restore a backup into the running stack of `access`; for the options and errors see `restore_by_files`."""
     require_restorable(manifest, access.inventory)
     try:
-        return restore_by_files(backups, access, manifest, replace, report, open_early, shard, within_up)
+        return restore_by_files(backups, access, manifest, replace, report, proof, shard, within_up)
     except FilesDoNotFit as error:
         if shard is not None:
             raise

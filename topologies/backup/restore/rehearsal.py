@@ -72,7 +72,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
             if manifest.digest is None:
                 verify_digest(backups, temporary.access.inventory, manifest, report)
                 manifest = run_job(backups, Show(manifest.id))  # with the digest of each shard
-            done = restore_by_files(backups, temporary.access, manifest, False, report)
+            done = restore_by_files(backups, temporary.access, manifest, False, report, "digest")
             if done.unproven:
                 raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
             _use_as_application(temporary.access)

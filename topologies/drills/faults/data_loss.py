@@ -141,6 +141,8 @@ def describe_restore(restored: Any) -> str:
     steps = ", ".join(f"{step} after {seconds:.1f} s" for step, seconds in restored["seconds"].items())
     digest = restored["digest"]
     compared = f"digest compared over {digest['compared_keys']:,} keys" if digest else "no digest was compared"
-    if digest:
+    if restored.get("proven_by_files"):
+        compared = "proven by checksums and key counts"
+    elif digest:
         compared += not_compared(digest["left_out_keys"], digest["left_out_fields"])
     return f"backup {restored['backup']} restored, {restored['key_count']:,} keys, {compared}; since the beginning: {steps}"
