@@ -1,22 +1,28 @@
-"""Backups next to BGSAVE and a copy, and restores next to the parts that nobody can avoid."""
+"""`backup create` and `restore` as users run them, next to BGSAVE, restic and the time that a server takes to load.
 
+Rows named "floor" measure what no implementation with the same guarantees can leave out.
+"""
+
+import json
 import os
 import re
 import subprocess
+import sys
 import time
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
 from typing import Any
 
 from bench.client_latency import observed
 from bench.comparison import Comparison
+from bench.pulumi_stack import ROOT, PulumiStack, pulumi_stack
+from bench.usage import Usage, measured, resources, seconds
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
-from topologies.backup.job.protocol import Create, Show
-from topologies.backup.job.run_job import run_job
-from topologies.backup.repository.manifest import Manifest
-from topologies.backup.restore.by_files import restore_by_files
-from topologies.backup.restore.digest_check import verify_digest
+from topologies.backup.restore.by_files import OPEN
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed
 from topologies.health.observation import observe
@@ -28,42 +34,58 @@ from topologies.servers.replies import info_fields, text
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.throwaway.stack import throwaway_stack
+from topologies.waiting import wait_until
 
 KEYS = 300_000
 VALUE_BYTES = 1000
-BATCH = 500
+BATCH = 1000
 QUIET_SECONDS = 5.0
-SAVE_SECONDS = 600
-SPEC: dict[str, Any] = {
-    "topology": "replication",
-    "replicas": 1,
-    "memory": {"maxmemory": "768mb"},
-    "replication": {"backlog": "16mb"},
-    "persistence": {"policy": "aof"},
-    "parameters": {"rdbcompression": "no"},
-}
+LONGEST_SECONDS = 600
+COMMAND = Path(sys.executable).with_name("redis-topologies")
+RESTIC = f"restic --repo {LOCAL} --password-file {HOME}/password --cache-dir {HOME}/cache --quiet"
+STORED = "reading the backup from the repository"
+"""What `backup create` says when its snapshots are stored."""
+
+
+@dataclass(frozen=True)
+class Run:
+    """A command that has ended: its JSON, and the seconds until it said what was watched for."""
+
+    result: dict[str, Any]
+    until_seconds: float
 
 
 @dataclass(frozen=True)
 class Measured:
-    """A stack with data, and where its backups are."""
+    """A stack with data."""
 
-    backups: StackBackups
-    access: Access
+    stack: PulumiStack
     primary: NodeEntry
     replica: NodeEntry
 
-    def run_beside(self, script: str, *volumes: str) -> str:
-        """Run a shell script in a container in the stack's network; a volume of its own is at /out."""
-        network = self.access.inventory.network
-        mounts = [word for volume in (f"{self.backups.stack}-peer:/out", *volumes) for word in ("--volume", volume)]
-        command = [
-            "docker", "run", "--rm", "--user", "0:0", "--env", "REDISCLI_AUTH", "--network", network.name,
-            "--ip", f"{network.subnet.rpartition('.')[0]}.249", *mounts, CLIENT_IMAGE, "sh", "-c", script,
-        ]  # fmt: skip
-        environment = {**os.environ, "REDISCLI_AUTH": self.access.credentials.password("backup")}
-        return subprocess.run(command, env=environment, check=True, capture_output=True, text=True).stdout.strip()
+    def command(self, until: str, *words: str, then: Callable[[], object] = lambda: None) -> Run:
+        """Run `redis-topologies`. When it says `until`, call `then` and note the time."""
+        command, began = [str(COMMAND), *words, "--stack", self.stack.name, "--json"], time.monotonic()
+        pipe, said, reached = subprocess.PIPE, "", 0.0
+        with subprocess.Popen(command, cwd=ROOT, env=dict(self.stack.environment), stdout=pipe, stderr=pipe, text=True) as run:
+            for line in run.stderr or ():
+                said += line
+                if until in line and not reached:
+                    then()
+                    reached = time.monotonic() - began
+            output, _ = run.communicate()
+        if run.returncode or not reached:
+            raise CheckFailed(f"`{' '.join(command)}` ended with {run.returncode}: {said[-2000:]}")
+        return Run(json.loads(output), reached)
+
+    def timed(self, script: str, then: str = "true") -> float:
+        """Seconds of a shell script, without its container's start. It has the repository, the replica's /data and /out."""
+        name = self.stack.name
+        volumes = (f"{name}-peer:/out", f"{home_volume(name)}:{HOME}", f"{repository_volume(name)}:{LOCAL}")
+        mounts = [word for volume in (*volumes, f"{self.replica.volume}:/data:ro") for word in ("--volume", volume)]
+        timing = f"began=$(date +%s%N); ({script}) >/dev/null; echo $(($(date +%s%N) - began)); ({then}) >&2; rm -rf /out/*"
+        command = ["docker", "run", "--rm", "--user", "0:0", "--network", "none", *mounts, CLIENT_IMAGE, "sh", "-ec", timing]
+        return int(subprocess.run(command, check=True, capture_output=True, text=True).stdout) / 1e9
 
 
 @contextmanager
@@ -78,84 +100,170 @@ def backups_of(access: Access) -> Iterator[StackBackups]:
 
 
 @contextmanager
-def _stack_with_data() -> Iterator[Measured]:
-    with throwaway_stack(SPEC, "bench", "backup") as stack:
-        access = stack.access
-        client: Any = application_client(access)
-        for first in range(0, KEYS, BATCH):
-            pipeline = client.pipeline(transaction=False)
-            for number in range(first, first + BATCH):
-                pipeline.set(f"key:{number:08}", os.urandom(VALUE_BYTES))
-            pipeline.execute()
-        client.close()
-        first_node, second_node = access.inventory.data_nodes
-        is_first_primary = observe(access).of(first_node.name).is_primary
-        primary, replica = (first_node, second_node) if is_first_primary else (second_node, first_node)
-        with backups_of(access) as backups:
-            yield Measured(backups, access, primary, replica)
+def _stack_with_data(scale: float) -> Iterator[Measured]:
+    """Its repository is there already, as for every backup but the first."""
+    spec = {
+        "topology": "replication",
+        "replicas": 1,
+        "memory": {"maxmemory": f"{round(768 * max(scale, 1))}mb"},
+        "replication": {"backlog": "16mb"},
+        "persistence": {"policy": "aof"},
+        "parameters": {"rdbcompression": "no"},
+    }
+    with pulumi_stack("backup", spec) as stack, backups_of(stack.access):
+        observation = observe(stack.access)
+        replica, primary = sorted(stack.access.inventory.data_nodes, key=lambda node: observation.of(node.name).is_primary)
+        made = Measured(stack, primary, replica)
+        made.command("shard 1", "backup", "create", "--no-digest")
+        _fill(stack.access, round(KEYS * scale))
+        yield made
+
+
+def _fill(access: Access, keys: int) -> None:
+    client: Any = application_client(access, user="admin")
+    for first in range(0, keys, BATCH):
+        values = os.urandom(BATCH * VALUE_BYTES)
+        client.mset({f"key:{first + n:08}": values[n * VALUE_BYTES : (n + 1) * VALUE_BYTES] for n in range(BATCH)})
+        if first % (10 * BATCH) == 0:
+            client.wait(1, 1000)  # a replica that falls behind would begin again
+    client.close()
+
+
+def _settle(access: Access) -> None:
+    """Wait until no node copies, saves or rewrites, and the disk has nothing left to write."""
+    busy = ("loading", "rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled", "master_sync_in_progress")
+    with Fleet(access, access.inventory.data_nodes) as fleet:
+
+        def at_work() -> str:
+            infos = {name: info_fields(text(link.ask("INFO"))) for name, link in fleet.links.items()}
+            return ", ".join(f"{name}: {field}" for name, info in infos.items() for field in busy if info.get(field) == "1")
+
+        wait_until("idle nodes", at_work, LONGEST_SECONDS, 0.05)
+    os.sync()
 
 
 def compare_backup(rounds: int, scale: float) -> list[Comparison]:
-    """MB/s of data, and the p99 of clients during a backup next to the time without one."""
-    ours, peer, during, without = [], [], [], []
-    with _stack_with_data() as stack:
-        for _ in range(rounds):
-            peer.append(_save_and_copy(stack))
-            figures: dict[str, float] = {}
-            with observed(stack.access, figures):
-                time.sleep(QUIET_SECONDS)
-            without.append(figures["p99_ms"])
-            with observed(stack.access, figures):
-                began = time.monotonic()
-                manifest = run_job(stack.backups, Create())
-                ours.append(manifest.bytes / 1e6 / (time.monotonic() - began))
-            during.append(figures["p99_ms"])
+    figures, usages = _measure(rounds, scale)
+    loaded, quiet = figures["loaded within"], figures["quiet p99"]
+
+    def rate(name: str) -> tuple[float, ...]:
+        return tuple(size / took for size, took in zip(figures["megabytes"], figures[name], strict=True))
+
+    stored, copied = rate("stored"), rate("save and copy")
     return [
-        Comparison("backup, next to BGSAVE and a copy", "MB/s", tuple(ours), tuple(peer), target=0.5, more_is_better=True),
-        Comparison("p99 of clients during a backup, next to the time without", "ms", tuple(during), tuple(without), target=1.5),
+        Comparison("`backup create`, verified, next to a restore until loaded", "s", seconds(usages["backup"]), loaded, 2.5),
+        Comparison("floor: restic stores and fetches, a server loads; no digest", "s", figures["backup floor"], loaded),
+        Comparison("`backup create` until stored, next to BGSAVE and a copy", "MB/s", stored, copied, 0.5, more_is_better=True),
+        Comparison("floor: restic stores a file", "MB/s", rate("restic backup"), copied),
+        *resources("`backup create`, next to BGSAVE alone", usages["backup"], usages["save"]),
+        Comparison("p99 of clients during `backup create`, next to the time without", "ms", figures["backup p99"], quiet, 1.5),
+        Comparison("floor: p99 of clients during BGSAVE on the replica", "ms", figures["save p99"], quiet),
     ]
 
 
-def _save_and_copy(stack: Measured) -> float:
-    with Fleet(stack.access, [stack.replica]) as fleet:
-        link = fleet.links[stack.replica.name]
-        began = time.monotonic()
-        link.ask("BGSAVE")
-        while info_fields(text(link.ask("INFO", "persistence")))["rdb_bgsave_in_progress"] != "0":
-            if time.monotonic() - began > SAVE_SECONDS:
-                raise CheckFailed(f"BGSAVE took longer than {SAVE_SECONDS} s")
-            time.sleep(0.02)
-    copy = "cp /data/dump.rdb /out/copy.rdb && sync /out/copy.rdb && stat -c %s /out/copy.rdb && rm /out/copy.rdb"
-    size = int(stack.run_beside(copy, f"{stack.replica.volume}:/data:ro"))
-    return size / 1e6 / (time.monotonic() - began)
-
-
 def compare_restore(rounds: int, scale: float) -> list[Comparison]:
-    """Seconds until writes are accepted, next to `restic restore` plus the server's own loading time."""
-    ours, peer = [], []
-    with _stack_with_data() as stack:
-        run_job(stack.backups, Create())
-        verify_digest(stack.backups, stack.access.inventory, _newest(stack), lambda _line: None)
-        manifest = _newest(stack)
+    figures, usages = _measure(rounds, scale)
+    plain = figures["restic and loading"]
+    return [
+        Comparison("`restore` until writes, next to restic plus loading", "s", figures["open"], plain, 1.3),
+        Comparison("floor: these, finding the backup, and restarting a container", "s", figures["restore floor"], plain),
+        Comparison(
+            "`restore` until open, next to its time until loaded", "s", figures["open within"], figures["loaded within"], 1.3
+        ),
+        Comparison("`restore` until the replica has its copy", "s", seconds(usages["restore"])),
+        *resources("`restore` with the replica's copy, next to restic alone", usages["restore"], usages["restic restore"]),
+    ]
+
+
+@cache
+def _measure(rounds: int, scale: float) -> tuple[dict[str, tuple[float, ...]], dict[str, list[Usage]]]:
+    """Each round stores all data anew, verifies it, and restores it. Both comparisons share the rounds."""
+    figures: dict[str, list[float]] = defaultdict(list)
+    usages: dict[str, list[Usage]] = defaultdict(list)
+    with _stack_with_data(scale) as stack:
         for _ in range(rounds):
-            restic = f"restic --repo {LOCAL} --password-file {HOME}/password --cache-dir {HOME}/cache"
-            extract = (
-                f"began=$(date +%s%N); {restic} restore --no-lock {manifest.shards[0].snapshot} --target /out/alone >/dev/null "
-                "&& echo $(($(date +%s%N) - began)); rm -rf /out/alone"
-            )
-            volumes = (f"{home_volume(stack.backups.stack)}:{HOME}", f"{repository_volume(stack.backups.stack)}:{LOCAL}:ro")
-            extracted_seconds = int(stack.run_beside(extract, *volumes)) / 1e9
-            done = restore_by_files(stack.backups, stack.access, manifest, replace=True, open_early=True)
-            ours.append(done.open_seconds)
-            peer.append(extracted_seconds + _load_seconds(stack.primary))
-    return [Comparison("restore until writes, next to restic plus loading", "s", tuple(ours), tuple(peer), target=1.3)]
+            _save_with_plain_tools(stack, figures, usages)
+            _back_up_and_restore(stack, figures, usages)
+    return {name: tuple(values) for name, values in figures.items()}, usages
 
 
-def _newest(stack: Measured) -> Manifest:
-    return run_job(stack.backups, Show("latest"))
+@contextmanager
+def _p99(access: Access, p99s: list[float]) -> Iterator[None]:
+    found: dict[str, float] = {}
+    with observed(access, found):
+        yield
+    p99s.append(found["p99_ms"])
+
+
+def _save_with_plain_tools(stack: Measured, figures: dict[str, list[float]], usages: dict[str, list[Usage]]) -> None:
+    """Leaves the repository empty: restic stores nothing twice."""
+    access, empty = stack.stack.access, f"{RESTIC} forget --host {{}} --unsafe-allow-remove-all --prune"
+    _settle(access)
+    with _p99(access, figures["quiet p99"]):
+        time.sleep(QUIET_SECONDS)
+    with _p99(access, figures["save p99"]), measured(usages["save"]) as save:
+        _save(stack)
+    copied = stack.timed("cp /data/dump.rdb /out/copy && sync /out/copy", then=empty.format("redis-topologies"))
+    figures["save and copy"].append(save.seconds + copied)
+    store = f"{RESTIC} backup --host plain --compression off /data/dump.rdb"
+    figures["restic backup"].append(stack.timed(store, then=empty.format("plain")))
+
+
+def _save(stack: Measured) -> None:
+    with Fleet(stack.stack.access, [stack.replica]) as fleet:
+        link = fleet.links[stack.replica.name]
+        link.ask("BGSAVE")
+
+        def saving() -> str:
+            return "saving" if info_fields(text(link.ask("INFO", "persistence")))["rdb_bgsave_in_progress"] == "1" else ""
+
+        wait_until("the end of BGSAVE", saving, LONGEST_SECONDS, 0.02)
+
+
+def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usages: dict[str, list[Usage]]) -> None:
+    access = stack.stack.access
+    _settle(access)
+    with _p99(access, figures["backup p99"]), measured(usages["backup"]):
+        backup = stack.command(STORED, "backup", "create")
+    (shard,) = backup.result["shards"]
+    figures["megabytes"].append(shard["bytes"] / 1e6)
+    figures["stored"].append(backup.until_seconds)
+    _settle(access)
+    with measured(usages["restic restore"]):
+        fetched = stack.timed(f"{RESTIC} restore --no-lock {shard['snapshot']} --target /out")
+    listed = stack.timed(f"{RESTIC} snapshots --no-lock")
+    _settle(access)
+    with measured(usages["restore"]):
+        restore = stack.command(OPEN.partition(";")[0], "restore", "--replace", then=lambda: _write(access))
+    steps, loaded = restore.result["seconds"], _load_seconds(stack.primary)
+    figures["open"].append(restore.until_seconds)
+    figures["open within"].append(steps["open"])
+    figures["loaded within"].append(steps["loaded"])
+    figures["restic and loading"].append(fetched + loaded)
+    figures["restore floor"].append(listed + fetched + _restart_seconds(stack) + loaded)
+    figures["backup floor"].append(figures["restic backup"][-1] + fetched + loaded)
+
+
+def _write(access: Access) -> None:
+    with application_client(access) as client:
+        client.set("written", "after the restore")
 
 
 def _load_seconds(node: NodeEntry) -> float:
     """How long the server says that it loaded its files at its last start."""
     log = docker_client(LOCAL_HOST).containers.get(node.container).logs(tail=400).decode(errors="replace")
     return float(re.findall(r"DB loaded from .*?: ([0-9.]+) seconds", log)[-1])
+
+
+def _restart_seconds(stack: Measured) -> float:
+    """How long Docker takes to kill and start a container that holds nothing."""
+    image = stack.stack.access.inventory.engine.image
+    container = docker_client(LOCAL_HOST).containers.run(image, ["60"], entrypoint="sleep", init=True, detach=True)
+    try:
+        began = time.monotonic()
+        container.kill()
+        container.wait()
+        container.start()
+        return time.monotonic() - began
+    finally:
+        container.remove(force=True, v=True)
