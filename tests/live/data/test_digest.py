@@ -73,7 +73,7 @@ def test_a_server_computes_what_the_definition_says(one: ScratchServer) -> None:
     assert found.changes == found.opaque == 0
 
 
-@pytest.mark.parametrize("expiry_ms", [-1, NOW_MS + 2 * HOUR_MS])
+@pytest.mark.parametrize("expiry_ms", [-1, NOW_MS + 2 * HOUR_MS], ids=["lasting", "expiring"])
 def test_strings_around_the_size_of_a_chunk_are_hashed_as_the_definition_says(one: ScratchServer, expiry_ms: int) -> None:
     sizes = (0, 1, CHUNK - 1, CHUNK, CHUNK + 1, *range(2, 1000))
     data = {b"\r\n\xff %d" % size: (b"\xfe" * size, expiry_ms if size % 3 else -1) for size in sizes}
