@@ -7,11 +7,12 @@ from pathlib import Path
 from typing import Any, get_args
 
 from topologies.byte_sizes import MIB
-from topologies.spec.fields.stack import TopologyName
-from topologies.spec.load import load_spec, read_text
+from topologies.spec.fields.stack import Spec, TopologyName
+from topologies.spec.load import parse_spec, read_text
+from topologies.spec.problems import SpecFindings
 from topologies.spec.spellings import standard_spelling
 from topologies.spec.yaml_reader import read_yaml
-from topologies.throwaway.isolation import THIS_MACHINE
+from topologies.throwaway.isolation import LEFT_OUT, THIS_MACHINE
 
 SpecSource = str | PathLike[str] | None
 """A spec file, or the name of a topology."""
@@ -30,8 +31,9 @@ FOR_TESTS: Mapping[str, Mapping[str, Any]] = {
 """Short timeouts, and one URL that works on this machine through every failover."""
 LARGEST_MAXMEMORY = 256 * MIB
 SIZES = {"memory": ("maxmemory", "client_buffers", "pubsub_buffer"), "replication": ("backlog", "replica_buffer")}
-PRODUCTION_ONLY = ("shards", "limits", "objectives", "network")
+PRODUCTION_ONLY = ("shards", "limits", "objectives", *LEFT_OUT)
 OF_ONE_TOPOLOGY = ("replicas", "replication", "restart", "sentinel", "cluster", "endpoint")
+OF_ONE_IMAGE = ("version", "image", "user")
 _ENGINE_WITH_VERSION = re.compile(r"([A-Za-z]+)[-: ](\d[\d.]*)")
 
 
@@ -44,10 +46,8 @@ def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any
     topology = asked.get("topology", base["topology"])
     if topology != base["topology"]:
         base = _without(base, *OF_ONE_TOPOLOGY)
-    if (
-        isinstance(engine := asked.get("engine"), Mapping) and "name" in engine
-    ):  # the file's version and image belong to its own engine
-        base["engine"] = _without(base.get("engine", {}), "version", "image", "user")
+    if isinstance(engine := asked.get("engine"), Mapping) and engine.keys() & {"name", "version", "image"}:
+        base["engine"] = _without(base.get("engine", {}), *OF_ONE_IMAGE)
     return _merged(_merged(base, FOR_TESTS.get(str(topology), {})), asked)
 
 
@@ -59,13 +59,21 @@ def _with_engine_section(fields: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _made_small(file: Path) -> dict[str, Any]:
-    spec = load_spec(file)
-    data = _without(standard_spelling(read_yaml(read_text(file), str(file)).data), *PRODUCTION_ONLY)
+    data = _without(_read(file), *PRODUCTION_ONLY)
+    spec = Spec.model_validate(data)
     if spec.memory.maxmemory > LARGEST_MAXMEMORY:
         data |= {section: _without(data[section], *sizes) for section, sizes in SIZES.items() if section in data}
     if "max_lag_seconds" in data.get("replication", {}):  # an isolated primary must still stop before it is replaced
         data["replication"]["max_lag_seconds"] = min(spec.replication.max_lag_seconds, DETECTION_SECONDS)
     return data
+
+
+def _read(file: Path) -> dict[str, Any]:
+    """Problems of sections that are left out do not count: they may need files or secrets that only production has."""
+    text = read_text(file)
+    problems = parse_spec(text, source=str(file)).findings.problems
+    SpecFindings(tuple(found for found in problems if found.path.partition(".")[0] not in LEFT_OUT)).raise_if_invalid(str(file))
+    return dict(standard_spelling(read_yaml(text, str(file)).data))
 
 
 def _without(data: Mapping[str, Any], *names: str) -> dict[str, Any]:

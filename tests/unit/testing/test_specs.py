@@ -43,6 +43,24 @@ def test_a_production_spec_becomes_small_and_fast_and_behaves_the_same(shop):
     assert (spec.tls.ca, spec.monitoring, spec.backup.schedule, spec.network.port_base) == (None, None, None, None)
 
 
+@pytest.mark.parametrize(
+    "section",
+    [
+        "backup: {repository: 's3:https://backups.example/shop', ca: pki/only-in-production.pem}",
+        "monitoring: {slack: SET_IN_PRODUCTION}",
+    ],
+)
+def test_a_section_that_is_left_out_may_need_what_only_production_has(shop, section):
+    shop.write_text(f"topology: sentinel\n{section}")
+    assert made(shop).topology == "sentinel"
+
+
+def test_a_problem_in_the_rest_of_a_file_is_shown_with_its_line(shop):
+    shop.write_text("topology: sentinel\nbackup: {ca: missing.pem}\nreplicas: 9")
+    with pytest.raises(InvalidInput, match=r"(?s)1 problem.*replicas is 9.*line 3"):
+        made(shop)
+
+
 def test_fields_that_a_test_names_win(shop):
     spec = made(str(shop), shards=4, cluster={"node_timeout_seconds": "5s"}, tls="off")
     assert (spec.shard_count, spec.cluster.node_timeout_seconds, spec.cluster.full_coverage) == (4, 5, True)
@@ -57,6 +75,11 @@ def test_an_engine_may_be_one_word(shop, engine):
 
 def test_another_engine_does_not_inherit_the_files_version(shop):
     assert made(shop, engine="valkey").engine.version != "7.0"
+
+
+def test_another_version_does_not_run_the_files_image(shop):
+    shop.write_text("topology: standalone\nengine: {image: shop/redis:8.0.2}")
+    assert made(shop, engine={"version": "7.2"}).engine.image is None
 
 
 @pytest.mark.parametrize("file", TOPOLOGIES)
