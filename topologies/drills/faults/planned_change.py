@@ -7,7 +7,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import look
-from topologies.health.slots import cluster_slots
+from topologies.health.slots import ClusterSlots, cluster_slots
 from topologies.reshard.move_slots import MoveResult, abort, carry_out
 from topologies.reshard.proposal import Unfinished, propose
 from topologies.servers.node_connections import Fleet
@@ -56,10 +56,10 @@ class Reshard(Fault):
         self._owners_before: Mapping[int, str] = {}
         self._moved: frozenset[int] = frozenset()
 
-    def _owners(self) -> Mapping[int, str]:
+    def _cluster(self) -> ClusterSlots:
         inventory = self._access.inventory
         with Fleet(self._access, inventory.data_nodes) as fleet:
-            return cluster_slots(look(fleet, inventory), inventory).owners
+            return cluster_slots(look(fleet, inventory), inventory)
 
     def inject(self) -> str:
         proposal = propose(self._access, {str(shard): 0.0 for shard in self.shards})
@@ -69,7 +69,7 @@ class Reshard(Fault):
         return f"all slots of {', '.join(proposal.emptied)} moved away: {_describe(moved)}"
 
     def evidence(self) -> str:
-        owners = self._owners()
+        owners = self._cluster().owners
         stayed = [slot for slot in self._moved if owners[slot] == self._owners_before[slot]]
         if stayed or not self._moved:
             raise FaultFailed(f"slots {format_slots(ranges_of(stayed))} were not moved" if stayed else "no slot was moved")
@@ -79,8 +79,10 @@ class Reshard(Fault):
     def heal(self) -> str:
         if not self._owners_before:
             return "nothing to heal: no slot was moved"
+        shards = self._cluster().shard_of  # a failover may have replaced a former owner
+        placement = {slot: shards[name].primary or name for slot, name in self._owners_before.items()}
         try:
-            proposal = propose(self._access, placement=self._owners_before)
+            proposal = propose(self._access, placement=placement)
         except Unfinished:
             undone = abort(self._access, back=True, report=self._report_progress)
             return f"the interrupted move was undone: {_describe(undone)}"

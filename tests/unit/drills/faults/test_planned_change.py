@@ -24,12 +24,13 @@ class Cluster:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.owners = dict(HOME)
+        self.shard_of = {name: SimpleNamespace(primary=name) for name in HOME.values()}
         self.asked: list[Any] = []
         self.unfinished = False
         monkeypatch.setattr(planned_change, "propose", self.propose)
         monkeypatch.setattr(planned_change, "carry_out", self.carry_out)
         monkeypatch.setattr(planned_change, "abort", self.abort)
-        monkeypatch.setattr(Reshard, "_owners", lambda _self: self.owners)
+        monkeypatch.setattr(Reshard, "_cluster", lambda _self: self)
 
     def propose(self, _access: Access, weights: Any = None, placement: Any = None) -> Any:
         if self.unfinished:
@@ -69,6 +70,15 @@ def test_all_slots_of_the_shard_go_away_and_come_back(monkeypatch: pytest.Monkey
     assert fault.heal() == "all slots are where they were"
     assert cluster.asked[0] == {"1": 0.0}
     assert told == ["moving", "moving"]
+
+
+def test_slots_go_back_to_the_node_that_has_replaced_their_owner(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Cluster(monkeypatch)
+    fault, _ = reshard()
+    fault.inject()
+    cluster.shard_of["node-2-1"].primary = "node-2-2"
+    fault.heal()
+    assert cluster.owners == {slot: owner.replace("node-2-1", "node-2-2") for slot, owner in HOME.items()}
 
 
 def test_slots_that_stayed_are_no_evidence(monkeypatch: pytest.MonkeyPatch) -> None:
