@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -13,10 +13,15 @@ import typer
 from topologies.commands._command import make_console
 from topologies.commands._spec_file import overrides_of
 from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.images.provide import provide_image
+from topologies.plan.nodes import CLIENT_IMAGE
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.overrides import apply_overrides
 from topologies.spec.yaml_reader import YamlDocument
 from topologies.testing.specs import TOPOLOGIES
 from topologies.testing.start import sandbox
+from topologies.throwaway.isolation import without_connection
 from topologies.waiting import Wait
 
 if TYPE_CHECKING:
@@ -32,6 +37,8 @@ FAULTS: dict[str, Callable[["Sandbox"], str]] = {
     "reshard": lambda stack: stack.reshard(),
     "slow-link": lambda stack: stack.slow_link("primary"),
 }
+NETWORK_FAULTS = ("isolate-primary", "slow-link")
+"""They take effect only when a helper container has started."""
 FIRST_USE_SECONDS = 5.0
 WARM_UP_SECONDS = 0.5
 HOLD_SECONDS = 3.0
@@ -63,13 +70,19 @@ def main(
     if spec not in TOPOLOGIES and not Path(spec).suffix and not Path(spec).exists():
         raise UsageError(f"{spec!r} is no spec; begin with a spec file or a topology: redis-topologies run cluster -- npm test")
     if shutil.which(command[0]) is None:
+        if os.sep in command[0] and Path(command[0]).exists():
+            _say(f"{command[0]} is not executable; add the right with chmod +x, or name its interpreter first")
+            return CANNOT_EXECUTE
         _say(f"there is no program {command[0]!r}; for a shell line, write -- sh -c '…'")
         return NOT_FOUND
     with sandbox(spec, **_fields(settings or [])) as stack:
         _require_fit(fault, stack)
+        if fault in NETWORK_FAULTS:  # the command must not run out while the image is built
+            with closing(docker_client(LOCAL_HOST)) as client:
+                provide_image(client, CLIENT_IMAGE)
         _say(f"{stack.name} is ready: {stack.topology}")
         try:
-            process = subprocess.Popen(command, env={**os.environ, **stack.env})
+            process = subprocess.Popen(command, env=without_connection(os.environ) | stack.env)
         except OSError as error:
             _say(f"{command[0]} cannot be run: {error.strerror}")
             return CANNOT_EXECUTE
@@ -105,6 +118,8 @@ def _break(stack: "Sandbox", fault: str, after: float | None, process: subproces
     if _has_ended(process, WARM_UP_SECONDS if after is None else after):
         return False
     _say(f"{fault}: {FAULTS[fault](stack)}")
+    if fault in NETWORK_FAULTS and process.poll() is not None:
+        return False
     if not _has_ended(process, HOLD_SECONDS):
         stack.wait_until_healthy()
         _say("healed")

@@ -16,6 +16,7 @@ from typing import IO, Any
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import CommandResult
 from topologies.stack.connection_variables import variables
+from topologies.throwaway.isolation import without_connection
 
 LOG = "command.log"
 STOP_SECONDS = 5.0
@@ -52,7 +53,7 @@ class RunningCommand:
         self._command, self._output = command, output
         self._began = self._ended = time.time()
         self._process = subprocess.Popen(  # noqa: S602 - the user's own shell line
-            command.line, shell=True, env={**os.environ, **environment}, stdin=subprocess.DEVNULL, stdout=output,
+            command.line, shell=True, env=environment, stdin=subprocess.DEVNULL, stdout=output,
             stderr=subprocess.STDOUT, start_new_session=True,
         )  # fmt: skip
         self._waiter = threading.Thread(target=self._note_end, daemon=True)
@@ -96,7 +97,7 @@ class RunningCommand:
 def running(command: UserCommand) -> Iterator[RunningCommand]:
     """The command with REDIS_URL and related variables. It is ended with the block, whatever happens."""
     with tempfile.TemporaryFile() as output, tempfile.NamedTemporaryFile("w", suffix=".crt") as ca_file:
-        environment = variables(command.connection, "host")
+        environment = without_connection(os.environ) | variables(command.connection, "host")
         if ca := command.connection.get("ca"):
             ca_file.write(ca)
             ca_file.flush()

@@ -10,6 +10,10 @@ from topologies.stack.inventory import Engine
 LEFT_OUT = ("backup", "restore_from", "network", "data", "change", "monitoring", "hosts")
 """Sections that name something outside the stack, or outlive it."""
 THIS_MACHINE = "localhost"
+CONNECTION_VARIABLES = (
+    "REDIS_URL", "REDIS_READ_URL", "REDIS_HOST", "REDIS_PORT", "REDIS_NODES", "REDIS_SENTINELS", "REDIS_SENTINEL_SERVICE",
+    "REDIS_USERNAME", "REDIS_PASSWORD", "REDIS_TLS", "REDIS_CA_FILE", "REDIS_NETWORK",
+)  # fmt: skip
 
 
 def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
@@ -21,6 +25,11 @@ def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
     if isinstance(network := given.get("network"), Mapping) and network.get("announce") == THIS_MACHINE:
         kept["network"] = {"announce": THIS_MACHINE}
     return {**kept, "data": {"on_destroy": "delete"}}
+
+
+def without_connection(environment: Mapping[str, str]) -> dict[str, str]:
+    """No topology sets all connection variables, so those of another stack would reach a command beside the new ones."""
+    return {name: value for name, value in environment.items() if name not in CONNECTION_VARIABLES}
 
 
 def copied_spec(stored: Mapping[str, Any], engine: Engine | None = None) -> dict[str, Any]:

@@ -35,8 +35,9 @@ def application(tmp_path_factory):
 
 def test_run_sets_the_variables_and_passes_the_exit_code_on(tmp_path):
     (tmp_path / "shop.yaml").write_text("topology: standalone\ntls: required\nmemory: {maxmemory: 64gb}\n")
-    script = 'echo "${REDIS_URL%%:*}"; head -n 1 "$REDIS_CA_FILE"; exit 7'
-    result = run([*PROGRAM, "run", str(tmp_path / "shop.yaml"), "--", "sh", "-c", script], os.environ).failed(7)
+    script = 'echo "${REDIS_URL%%:*}"; head -n 1 "$REDIS_CA_FILE"; printf %s "$REDIS_SENTINELS"; exit 7'
+    env = {**os.environ, "REDIS_SENTINELS": "production.example:26379"}
+    result = run([*PROGRAM, "run", str(tmp_path / "shop.yaml"), "--", "sh", "-c", script], env).failed(7)
     assert result.output == "rediss\n-----BEGIN CERTIFICATE-----\n"
 
 
@@ -46,8 +47,18 @@ def test_run_injects_the_fault_while_the_command_runs(application, retries, code
     assert result.says("crash-primary: SIGKILL").code == code, result.told()
 
 
-def test_a_command_that_ends_before_the_fault_has_not_passed():
-    run([*PROGRAM, "run", "standalone", "--fault", "crash-primary", "--", "true"], os.environ).failed(20).says("proves nothing")
+@pytest.mark.parametrize(
+    "arguments",
+    ["--fault crash-primary -- true", "--fault isolate-primary --after 0 -- sleep 0.05"],
+    ids=["before it begins", "while it is prepared"],
+)
+def test_a_command_that_ends_before_the_fault_has_not_passed(arguments):
+    run([*PROGRAM, "run", "standalone", *arguments.split()], os.environ).failed(20).says("proves nothing")
+
+
+@pytest.mark.parametrize(("script", "code"), [("kill -KILL $$", 137), ("kill -TERM $PPID; exec sleep 600", 130)])
+def test_a_signal_to_the_command_or_to_run_ends_both(script, code):
+    run([*PROGRAM, "run", "standalone", "--", "sh", "-c", script], os.environ).failed(code)
 
 
 @pytest.mark.timed

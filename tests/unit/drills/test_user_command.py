@@ -38,6 +38,12 @@ def test_it_gets_the_connection_and_its_output_is_kept_without_the_password(tmp_
     assert (tmp_path / LOG).read_text() == "\n".join(result.last_lines)
 
 
+def test_it_does_not_inherit_the_sentinels_of_another_stack(tmp_path, monkeypatch):
+    monkeypatch.setenv("REDIS_SENTINELS", "production.example:26379")
+    with running(UserCommand('echo "${REDIS_SENTINELS-none}"', CONNECTION)) as command:
+        assert command.result(1, 0.0, tmp_path).last_lines == ("none",)
+
+
 def test_a_command_that_ended_before_the_fault_is_unknown(tmp_path):
     with running(UserCommand("true", CONNECTION)) as command:
         assert command.result(1, math.inf, tmp_path).verdict is Verdict.UNKNOWN

@@ -7,7 +7,8 @@ import pytest
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import spec_from_data
 from topologies.spec.stack_name import STACK_NAME
-from topologies.throwaway.isolation import copied_spec, isolated
+from topologies.stack.connection_variables import variables
+from topologies.throwaway.isolation import copied_spec, isolated, without_connection
 from topologies.throwaway.names import new_name
 
 SOURCES: list[dict[str, Any]] = [
@@ -50,3 +51,10 @@ def test_nothing_that_leads_to_a_real_stack_is_taken_over():
         "tls": {"mode": "required", "ca": "/etc/pki/shop"},
     }
     assert isolated(production) == {"topology": "cluster", "tls": {"mode": "required"}, "data": {"on_destroy": "delete"}}
+
+
+@pytest.mark.parametrize("addresses", [{"sentinels": [["a", 1]], "service": "main"}, {"nodes": [["a", 1]]}])
+def test_a_command_inherits_no_variable_that_leads_to_another_stack(addresses):
+    host = {"url": "redis://a:1", "read_url": "redis://a:2", **addresses}
+    production = variables({"username": "app", "password": "s3cret", "network": "shop", "host": host}, "host")
+    assert without_connection({**production, "REDIS_CA_FILE": "ca.crt", "REDIS_PREFIX": "shop"}) == {"REDIS_PREFIX": "shop"}
