@@ -20,20 +20,22 @@ from topologies.drills.faults.process import Hang, KillAndKeepDown
 from topologies.drills.faults.rolling_restart import RollingRestart
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.endpoint.probe import endpoint_problems
-from topologies.errors import UsageError
-from topologies.health.observation import Observation, observe
-from topologies.health.problem_types import StackState
-from topologies.health.verdict import verdict
+from topologies.errors import ToolkitError, UsageError
+from topologies.health.observation import Observation, look, observe
+from topologies.health.problems import shape_problems
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.switchover import switchover
 from topologies.testing.failover import failover_problem, why_no_failover
-from topologies.waiting import wait_until
+from topologies.testing.rejoin import reconnections, unanswered_ping
+from topologies.waiting import Wait, wait_until
 
 Key = str | bytes | None
 Targets = Sequence[NodeEntry]
 
+HEALTHY_SECONDS = 60.0
+START_SECONDS = 1.0
 POLL_SECONDS = 0.02
 PROBE = ("ECHO", "x" * 8192)
 """More than a slow link lets through at once."""
@@ -47,10 +49,12 @@ class ActiveFaults:
         self._access = access
         self._containers = StackContainers(access.inventory)
         self._faults: list[Fault] = []
+        self._reshards: list[Reshard] = []
+        """Healed last, because slots move only in a healthy cluster."""
         self._away: set[str] = set()
         """Nodes that are crashed, hung or isolated."""
         self._has_lost_primary = False
-        self._roles = Roles(access.inventory, {})
+        self._roles = Roles(access.inventory, {node.shard: node.name for node in access.inventory.data_nodes if node.member == 1})
         """As they were last seen. A shard without a primary that answers keeps the one that it had."""
         self._slots: dict[int, Sequence[tuple[int, int]]] = {}
 
@@ -89,8 +93,8 @@ class ActiveFaults:
     def restart(self, target: str, key: Key) -> str:
         if self._away:
             raise UsageError("a restart ends when all nodes are healthy; call wait_until_healthy() first")
-        targets, problem = self.choose(target, key), partial(steady_state.find_problem, self._access)
-        return self._inject(RollingRestart(self._containers, targets, tuple(self._roles.primaries.values()), problem, log.info))
+        targets, primaries = self.choose(target, key), tuple(self._roles.primaries.values())
+        return self._inject(RollingRestart(self._containers, targets, primaries, self._problem, log.info))
 
     def switchover(self, key: Key) -> str:
         shard = self._shard_of(key)
@@ -101,10 +105,30 @@ class ActiveFaults:
     def reshard(self, targets: Targets) -> str:
         if self._access.inventory.topology != "cluster":
             raise UsageError(f"only a cluster has slots, and this sandbox is {self._access.inventory.topology}")
-        return self._inject(Reshard(self._containers, targets, self._access, log.info))
+        self._reshards.append(reshard := Reshard(self._containers, targets, self._access, log.info))
+        done = f"{reshard.inject()}: {reshard.evidence()}"
+        if not self._away:  # the next fault may need every remaining vote
+            self.wait_until_healthy(HEALTHY_SECONDS)
+        return done
+
+    def kill_stuck_nodes(self) -> None:
+        """Crash the nodes that do not answer without a fault, so that healing restarts them.
+
+        A script that never ends, a pause of all clients or a changed password of `admin` leaves no other way.
+        """
+        nodes = [node for node in self._access.inventory.nodes if node.name not in self._away]
+        with Fleet(self._access, nodes) as fleet:
+            answers = fleet.each(lambda link: link.ask("PING"))
+        for node in (node for node in nodes if isinstance(answers[node.name], ToolkitError)):
+            log.info("%s is restarted: %s", node.name, answers[node.name])
+            fault = KillAndKeepDown(self._containers, [node])
+            self._away.add(node.name)
+            self._faults.append(fault)
+            if self._containers.state(node)["Running"]:
+                fault.inject()
 
     def why_no_failover(self) -> str | None:
-        return why_no_failover(self._roles, self._away, self._has_lost_primary)
+        return why_no_failover(self._serving, self._away, self._has_lost_primary)
 
     def wait_for_failover(self, seconds: float) -> None:
         if reason := self.why_no_failover():
@@ -112,12 +136,12 @@ class ActiveFaults:
         wait_until("a failover", lambda: failover_problem(self._access, self._away), seconds, POLL_SECONDS)
 
     def heal(self, hurry: bool = False) -> None:
-        """Undo all faults, the last one first. With `hurry`, a replaced primary is demoted before the sentinels would do it."""
+        """Undo all faults, the last one first. With `hurry`, returning nodes are told to follow their primary at once."""
         inventory = self._access.inventory
         is_manual = inventory.topology == "replication"
         if is_manual and self._roles.primaries.get(1) in self._away and self._primary_needs_takeover():
             self.switchover(None)
-        returning = set(self._away)
+        returning, crashed = set(self._away), self._crashed
         while self._faults:
             log.info("%s", self._faults[-1].heal())
             self._faults.pop()
@@ -125,21 +149,27 @@ class ActiveFaults:
         self._has_lost_primary = False
         if returning and (is_manual or (hurry and inventory.sentinels)):
             self._demote(returning, observe(self._access))
+        if crashed and hurry and inventory.topology != "cluster":
+            self._reconnect(crashed)
+        while self._reshards:
+            self.wait_until_healthy(HEALTHY_SECONDS)
+            log.info("%s", self._reshards[-1].heal())
+            self._reshards.pop()
 
     def wait_until_healthy(self, seconds: float) -> None:
-        def problem() -> str | None:
-            observation = observe(self._access)
-            if (found := verdict(observation, self._access.inventory)).state is not StackState.OK:
-                return found.line
-            return next((wrong.text for wrong in endpoint_problems(self._access, observation)), None)
-
-        wait_until("a healthy stack", problem, seconds, POLL_SECONDS)
+        wait_until("a healthy stack", self._problem, seconds, POLL_SECONDS)
         if published := self._access.inventory.published_primary:  # the URL leads to this node
             hand_back(self._access, published, log.info)
 
+    def _problem(self) -> str | None:
+        """What is wrong with the nodes and the endpoint. What a test does with its data, such as filling the memory, is not."""
+        observation = observe(self._access)
+        problems = shape_problems(observation, self._access.inventory) or endpoint_problems(self._access, observation)
+        return next((problem.text for problem in problems), None) or unanswered_ping(observation)
+
     def _take_away(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
         self._away.update(fault.names)
-        self._has_lost_primary |= not self._away.isdisjoint(self._roles.primaries.values())
+        self._has_lost_primary |= not self._away.isdisjoint(self._serving.primaries.values())
         return self._inject(fault, provoke)
 
     def _inject(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
@@ -172,12 +202,32 @@ class ActiveFaults:
                 return shard
         raise UsageError(f"no node serves the key {key!r} at the moment; call wait_until_healthy() first")
 
+    @property
+    def _serving(self) -> Roles:
+        """Without primaries that a reshard has emptied: they have no vote, and nobody replaces them."""
+        primaries = {shard: name for shard, name in self._roles.primaries.items() if shard in self._slots or not self._slots}
+        return Roles(self._roles.inventory, primaries)
+
+    @property
+    def _crashed(self) -> set[str]:
+        return {name for fault in self._faults if isinstance(fault, KillAndKeepDown) for name in fault.names}
+
+    def _reconnect(self, started: set[str]) -> None:
+        """A node that takes long to answer is left to itself."""
+        inventory, wait = self._access.inventory, Wait("the servers that were started", START_SECONDS, POLL_SECONDS)
+        with Fleet(self._access) as fleet:
+            while True:
+                observation = look(fleet, inventory)
+                if all(observation.of(name).reachable for name in started) or not wait.pause():
+                    break
+            for refusal in act(fleet, reconnections(observation, inventory, started), self._access.credentials):
+                log.warning("%s", refusal)
+
     def _primary_needs_takeover(self) -> bool:
         """Without an append-only file, a crashed primary does not start while a replica still has its data."""
         inventory = self._access.inventory
-        crashed = {name for fault in self._faults if isinstance(fault, KillAndKeepDown) for name in fault.names}
         has_successor = any(node.name not in self._away for node in inventory.data_nodes)
-        return self._roles.primaries[1] in crashed and has_successor and not inventory.declared.uses_aof
+        return self._roles.primaries[1] in self._crashed and has_successor and not inventory.declared.uses_aof
 
     def _demote(self, returning: set[str], observation: Observation) -> None:
         """Let returning primaries follow the node that has replaced them."""

@@ -86,6 +86,6 @@ def redis_sandbox(request: pytest.FixtureRequest, _redis_sandbox_pool: "SandboxP
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
     stack: Any = (getattr(item, "funcargs", None) or {}).get(NAME)
-    if report.failed and report.when == "call" and hasattr(stack, "logs"):  # a project may have its own fixture of this name
+    if report.failed and hasattr(stack, "logs"):  # a project may have its own fixture of this name
         report.sections.append((f"Logs of {stack.name}", stack.logs(LOG_LINES)))
     return report

@@ -1,11 +1,13 @@
 """A running sandbox, as tests use it."""
 
+import logging
 from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
+from topologies.converge.converge import converge, reach_shape
 from topologies.health.observation import look
 from topologies.hosts.node_logs import NodeLogs
 from topologies.hosts.stack_engines import StackEngines
@@ -14,6 +16,7 @@ from topologies.servers.node_connections import Fleet
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.connection_variables import variables
 from topologies.stack.inventory import Access
+from topologies.testing.server_state import Settings, release_clients, settings_of
 from topologies.throwaway.ready import flush
 from topologies.throwaway.stack import ThrowawayStack
 
@@ -21,6 +24,8 @@ if TYPE_CHECKING:
     from topologies.testing.faults import ActiveFaults
 
 WAIT_SECONDS = 60.0
+
+log = logging.getLogger(__name__)
 
 
 class Sandbox:
@@ -39,6 +44,8 @@ class Sandbox:
         """What `redis-topologies connection --json` prints for a real stack."""
         self.ca_file = ca_file
         """With TLS, the certificate with which clients verify the servers."""
+        self._settings: Settings = {}
+        """As they were when they were last known to be as declared."""
 
     def __repr__(self) -> str:
         return (
@@ -124,10 +131,20 @@ class Sandbox:
         self._faults.wait_until_healthy(seconds)
 
     def reset(self) -> None:
-        """Undo all faults, and delete all keys, functions and scripts. A node that was promoted stays primary."""
+        """Undo all faults and changes of parameters and users, and delete all keys, functions and scripts.
+
+        Blocked and subscribed clients are disconnected, and a node that does not answer is restarted. A node that was promoted
+        stays primary, and statistics stay.
+        """
+        self._faults.kill_stuck_nodes()
         self._faults.heal(hurry=True)
-        self._faults.wait_until_healthy(WAIT_SECONDS)
         with Fleet(self.access) as fleet:
+            reach_shape(fleet, self.access, log.info)
+            release_clients(fleet)
+            if settings_of(fleet) != self._settings:
+                converge(self.access, log.info)
+                self._settings = settings_of(fleet)
+            self._faults.wait_until_healthy(WAIT_SECONDS)
             flush(fleet, look(fleet, self.access.inventory), ("FUNCTION", "FLUSH"), ("SCRIPT", "FLUSH"))
 
     @cached_property

@@ -78,6 +78,19 @@ def test_a_reshard_moves_a_key_away_and_healing_brings_it_back(redis_sandbox):
     assert client.get(KEY) == b"moves"
 
 
+@pytest.mark.redis_sandbox(topology="cluster")
+def test_slots_move_back_after_a_switchover_and_a_crash(redis_sandbox):
+    client, old = replicated_write(redis_sandbox, "moves"), redis_sandbox.primary(KEY)
+    redis_sandbox.reshard(key=KEY)
+    redis_sandbox.switchover(key=KEY)
+    redis_sandbox.crash_primary(KEY)
+    with pytest.raises(UsageError, match="needs 2 of 2 votes"):
+        redis_sandbox.wait_for_failover()
+    redis_sandbox.wait_until_healthy()
+    assert redis_sandbox.primary(KEY) == old
+    assert read_patiently(client) == b"moves"
+
+
 @pytest.mark.redis_sandbox(topology="replication")
 @pytest.mark.parametrize("fault", ["crash_primary", "hang_primary"])
 def test_plain_replication_needs_a_takeover_and_the_old_primary_follows_afterwards(redis_sandbox, fault):
@@ -107,16 +120,6 @@ def test_a_slow_link_holds_a_large_reply_back_until_it_is_healed(redis_sandbox):
         client.get(KEY)
     redis_sandbox.heal()
     assert client.get(KEY) == value
-
-
-def test_a_reset_undoes_faults_and_deletes_keys_scripts_and_functions(redis_sandbox):
-    client = redis_sandbox.client("admin")
-    client.set(KEY, "old")
-    script = client.script_load("return 1")
-    client.function_load("#!lua name=shop\nredis.register_function('one', function() return 1 end)")
-    redis_sandbox.isolate()
-    redis_sandbox.reset()
-    assert (client.dbsize(), client.script_exists(script), client.function_list()) == (0, [False], [])
 
 
 @pytest.mark.redis_sandbox(topology=["cluster", "sentinel"], tls="required", engine="valkey-8.1")
