@@ -34,11 +34,14 @@ def moved_by_others(cluster: ClusterSlots, entry: JournalEntry, half_moved: Coll
 
 
 def outdated_marks(cluster: ClusterSlots) -> tuple[tuple[str, int], ...]:
-    """Node and slot of each IMPORTING mark that does not name the present owner of the slot. Pure."""
+    """Node and slot of each IMPORTING mark that does not name the present owner of the slot. Pure.
+
+    Replicas of Valkey show the marks of their primary, and only that one can remove them.
+    """
     return tuple(
         (name, mark.slot)
-        for name, view in cluster.views.items()
-        for mark in view.open_slots
+        for name in cluster.primaries
+        for mark in cluster.views[name].open_slots
         if mark.state == "importing"
         and (owner := cluster.owners.get(mark.slot)) not in (None, name)
         and cluster.node_id(str(owner)) != mark.other

@@ -17,6 +17,7 @@ def test_a_mark_that_names_a_replaced_source_is_outdated() -> None:
     old.up = False
     refresh(cluster)
     assert outdated_marks(seen(cluster, {"node-2-1": mark})) == (("node-2-1", 7),)
+    assert outdated_marks(seen(cluster, {"node-2-1": mark, "node-2-2": mark})) == (("node-2-1", 7),), "a replica takes no SETSLOT"
 
 
 def test_slots_that_somebody_else_moves_meanwhile_are_found() -> None:
