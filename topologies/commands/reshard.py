@@ -36,7 +36,7 @@ PRINT_SECONDS = 2.0
 
 app = new_app(invoke_without_command=True)
 StallOption = Annotated[
-    float, typer.Option("--stall-ms", min=1, max=100, help="Longest time, in ms, that a node serves nobody while it moves keys.")
+    float, typer.Option("--stall-ms", min=1, max=100, help="About how long, in ms, a node moves keys before it serves clients.")
 ]
 RateOption = Annotated[
     float | None, typer.Option("--rate-mb", min=0.1, help="Most megabytes per second that one node sends; default: no limit.")

@@ -15,7 +15,7 @@ from topologies.servers.node_connections import Command, Fleet, Refused
 from topologies.servers.replies import items, pairs, text
 from topologies.waiting import Wait
 
-POLL_SECONDS = 0.05
+POLL_SECONDS = 0.02
 QUIET_SECONDS = 120.0
 """How long to wait for a migration whose state does not change."""
 SUCCEEDED = frozenset({"success", "completed"})

@@ -1,8 +1,7 @@
 """Moves slots key by key: mark them with SETSLOT, move the keys with MIGRATE, give the slots to the target.
 
-Slots move in groups, and each step of a group is one exchange with a server. The groups of a source overlap: while the keys of
-one move, the next is listed and marked, and those before it wait to be assigned together (`slot_ownership.py`). `throttle.py`
-keeps clients served meanwhile.
+Slots move in groups. Two groups of a source overlap: while the keys of one move, the other is marked or assigned
+(`slot_ownership.py`). `throttle.py` keeps clients served meanwhile.
 
 Every step can be repeated, so an interrupted group is simply moved again. Of a key that is found on both sides the source's copy
 counts, because the source answers for a key as long as it has it.
@@ -11,9 +10,8 @@ counts, because the source answers for a key as long as it has it.
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from queue import Empty, Queue
 from typing import Any
 
 from topologies.byte_sizes import format_bytes
@@ -23,11 +21,12 @@ from topologies.health.slots import ClusterSlots
 from topologies.progress import Report
 from topologies.reshard.journal import Journal
 from topologies.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
-from topologies.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command
-from topologies.reshard.slot_groups import GROUP_KEYS, GROUP_SLOTS, alternate_targets, groups_of
-from topologies.reshard.slot_ownership import assign, set_slots
+from topologies.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command, take_burst
+from topologies.reshard.slot_groups import GROUP_KEYS, alternate_targets, groups_of
+from topologies.reshard.slot_link import SlotLink
+from topologies.reshard.slot_ownership import assign
 from topologies.reshard.slot_plan import Move
-from topologies.reshard.throttle import BURSTS_IN_FLIGHT, ClientWaits, Limits, SourceThrottle, measure_waits, usual_wait
+from topologies.reshard.throttle import ClientWaits, Limits, SourceThrottle, measure_waits, slow_wait, usual_waits
 from topologies.servers.key_connection import KeyLink, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, info_fields
@@ -35,18 +34,11 @@ from topologies.servers.slot_keys import KeyBatch, LargeKey, Size, count_keys, l
 from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, PROBE_TIMEOUTS, Timeouts
 from topologies.stack.inventory import Access
 
-MOVERS_PER_SOURCE = 3
-"""One moves keys while the others list and mark the next slots, which takes long on a busy source."""
-GROUPS_TO_ASSIGN = 2
-"""Groups of a source that may wait to be assigned: bounds the slots that are half moved when a process dies."""
-VALKEY_MOVERS = 16
-VALKEY_GROUP_SLOTS = 32
-"""Valkey answers a SETSLOT only when the replicas have it, milliseconds later. The waits of many small groups overlap."""
-SOURCES_PER_TARGET = 2
+MOVERS_PER_SOURCE = 2
+"""Each has one group, which bounds the slots that are half moved when a process dies."""
 ANNOUNCED_BYTES = 1_000_000
 """A key larger than this is announced before it moves."""
 RETRIES = 5
-POLL_SECONDS = 0.05
 
 
 @dataclass
@@ -67,21 +59,6 @@ class Progress:
             self.keys += keys
             self.bytes += size
             self.longest_stall_seconds = max(self.longest_stall_seconds, stall_seconds)
-
-
-MovedGroups = Queue[tuple[Move, int]]
-"""Groups whose keys have all moved, each with its number in the journal."""
-
-
-def take_all(moved: MovedGroups) -> list[tuple[Move, int]]:
-    """All groups that wait; none when none comes within a moment."""
-    found = []
-    try:
-        found.append(moved.get(timeout=POLL_SECONDS))
-        while True:
-            found.append(moved.get_nowait())
-    except Empty:
-        return found
 
 
 class KeyMover:
@@ -107,11 +84,10 @@ class KeyMover:
         self._limits = limits
         self._report = report
         self._node_timeout = node_timeout_seconds or declared_seconds
-        self._most_commands = max(2, int(declared_seconds * 500 / SILENCE_MS / BURSTS_IN_FLIGHT))
-        self._throttles = {name: SourceThrottle(limits) for name in cluster.primaries}
-        self._receiving = {name: threading.Semaphore(SOURCES_PER_TARGET * BURSTS_IN_FLIGHT) for name in cluster.primaries}
+        self._most_commands = max(2, int(declared_seconds * 500 / SILENCE_MS / MOVERS_PER_SOURCE))
+        self._throttles: dict[str, SourceThrottle] = {}
+        self._receiving: dict[str, threading.Semaphore] = {}
         self._waits = ClientWaits(limits)
-        self._is_valkey = access.inventory.engine.name == "valkey"
         self._suspects: set[str] = set()
         self._threads: list[threading.Thread] = []
         self.stop = threading.Event()
@@ -122,22 +98,18 @@ class KeyMover:
 
         When one thread fails, all stop after the group that they are moving; see `failures`.
         """
-        movers, slots = (VALKEY_MOVERS, VALKEY_GROUP_SLOTS) if self._is_valkey else (MOVERS_PER_SOURCE, GROUP_SLOTS)
+        ends = {name for move in moves for name in (move.source, move.target)}
+        self._calibrate(ends)
         groups_by_source: dict[str, list[Move]] = {}
-        for group in groups_of(moves, sizes, slots):
+        for group in groups_of(moves, sizes):
             groups_by_source.setdefault(group.source, []).append(group)
         threads = []
         for source, groups in groups_by_source.items():
-            waiting, moved = deque(alternate_targets(groups)), MovedGroups(GROUPS_TO_ASSIGN)
-            own = [
-                self._thread(f"mover-{source}", self._move_groups, waiting, moved, half_moved)
-                for _ in range(min(movers, len(groups)))
+            arguments = (deque(alternate_targets(groups)), half_moved)
+            threads += [
+                threading.Thread(target=self._run, args=arguments, name=f"mover-{source}", daemon=True)
+                for _ in range(min(MOVERS_PER_SOURCE, len(groups)))
             ]
-            threads += own
-            if not self._is_valkey:
-                threads.append(self._thread(f"assigner-{source}", self._assign_groups, moved, own))
-        ends = {name for move in moves for name in (move.source, move.target)}
-        self._waits.set_usual(usual_wait(self._access, ends))
         measuring = (self._access, ends, self._waits, self.stop)
         self._threads = [*threads, threading.Thread(target=measure_waits, args=measuring, name="waits", daemon=True)]
         for thread in self._threads:
@@ -150,15 +122,21 @@ class KeyMover:
         for thread in self._threads:
             thread.join()
 
-    def _thread(self, name: str, work: Callable[..., None], *arguments: object) -> threading.Thread:
-        return threading.Thread(target=self._run, args=(work, *arguments), name=name, daemon=True)
+    def _calibrate(self, nodes: Collection[str]) -> None:
+        """Fit the throttles to how these nodes answer before the move."""
+        usual = usual_waits(self._access, nodes)
+        self._waits.set_usual(slow_wait([wait for waits in usual.values() for wait in waits]))
+        for name, waits in usual.items():
+            round_trip = min(waits, default=0.0)
+            self._throttles[name] = SourceThrottle(self._limits, round_trip)
+            self._receiving[name] = threading.Semaphore(self._limits.bursts_in_flight(round_trip))
 
-    def _run(self, work: Callable[..., None], *arguments: object) -> None:
-        """Do a thread's work with connections of its own; its failure stops all."""
+    def _run(self, waiting: deque[Move], half_moved: bool) -> None:
+        """Move groups with connections of this thread's own; its failure stops all."""
         patience = Timeouts(LARGE_KEY_TIMEOUTS.connect_seconds, max(LARGE_KEY_TIMEOUTS.command_seconds, self._node_timeout))
-        links = {node.name: KeyLink(self._access, node, timeouts=patience) for node in self._access.inventory.data_nodes}
+        links = {node.name: SlotLink(self._access, node, patience) for node in self._access.inventory.data_nodes}
         try:
-            work(links, *arguments)
+            self._move_groups(links, waiting, half_moved)
         except ToolkitError as error:
             self.failures.append(error)
             self.stop.set()
@@ -169,66 +147,43 @@ class KeyMover:
             for link in links.values():
                 link.close()
 
-    def _move_groups(self, links: Mapping[str, KeyLink], waiting: deque[Move], moved: MovedGroups, half_moved: bool) -> None:
+    def _move_groups(self, links: Mapping[str, SlotLink], waiting: deque[Move], half_moved: bool) -> None:
         while not self.stop.is_set():
             try:
                 group = waiting.popleft()
             except IndexError:
                 return
             number = self._move(links, group, half_moved)
-            if self._is_valkey:
-                self._assign(links, [(group, number)])
-            else:
-                moved.put((group, number))
-
-    def _assign_groups(self, links: Mapping[str, KeyLink], moved: MovedGroups, movers: Sequence[threading.Thread]) -> None:
-        """Assign groups, all that wait together, until the movers have ended and no group is left.
-
-        After a failure groups are only taken from the queue, so that no mover waits for room in it; the journal still has them.
-        """
-        failure: Exception | None = None
-        while True:
-            is_moving = any(mover.is_alive() for mover in movers)
-            waiting = take_all(moved)
-            if waiting and failure is None:
-                try:
-                    self._assign(links, waiting)
-                except Exception as error:
-                    self.stop.set()
-                    failure = error
-            elif not waiting and not is_moving:
-                break
-        if failure is not None:
-            raise failure
-
-    def _assign(self, links: Mapping[str, KeyLink], groups: Sequence[tuple[Move, int]]) -> None:
-        assign(self._access, self._cluster, links, [group for group, _ in groups])
-        for group, number in groups:
+            assign(self._access, self._cluster, links, group)
             self._journal.remove_half_moved(number)
             self._progress.add(slots=len(group.slots))
 
     # One group
 
-    def _move(self, links: Mapping[str, KeyLink], group: Move, half_moved: bool) -> int:
+    def _move(self, links: Mapping[str, SlotLink], group: Move, half_moved: bool) -> int:
         """Mark a group's slots and move their keys; returns its number in the journal."""
         source, target = links[group.source], links[group.target]
         source.ensure_ours()
         target.ensure_ours()
-        batches = list_keys(source, group.slots, GROUP_KEYS)
-        self._check_large_keys(source, batches)
+        batches = self._list(source, group)
         if not half_moved:
             self._require_memory(target, sum(batch.size_bytes for batch in batches))
             self._require_no_misplaced_keys(target, group)
             self._require_no_marks((source, target), group)
         number = self._journal.add_half_moved(group)
-        set_slots(target, group.slots, "IMPORTING", self._cluster.node_id(group.source))
-        set_slots(source, group.slots, "MIGRATING", self._cluster.node_id(group.target))
+        target.set_slots(group.slots, "IMPORTING", self._cluster.node_id(group.source))
+        source.set_slots(group.slots, "MIGRATING", self._cluster.node_id(group.target))
         self._migrate(source, target, batches)
         # Listed again at least once: keys may have come to an empty slot before it was marked.
-        while batches := list_keys(source, group.slots, GROUP_KEYS):
-            self._check_large_keys(source, batches)
+        while batches := self._list(source, group):
             self._migrate(source, target, batches)
         return number
+
+    def _list(self, source: KeyLink, group: Move) -> list[KeyBatch]:
+        with self._throttles[group.source].turn:
+            batches = list_keys(source, group.slots, GROUP_KEYS)
+        self._check_large_keys(source, batches)
+        return batches
 
     def _check_large_keys(self, source: KeyLink, batches: Sequence[KeyBatch]) -> None:
         """Announce keys that block their node for a while; raises Unreachable, so that the run looks again, for one that grew."""
@@ -275,15 +230,17 @@ class KeyMover:
         waiting = deque(batches)
         failed = 0
         while waiting:
-            burst, estimated = self._next_burst(waiting, throttle)
+            burst = take_burst(waiting, throttle.burst_seconds, self._most_commands)
             commands = [migrate_command(self._access, target.node, batch) for batch in burst]
-            time.sleep(throttle.pause(time.perf_counter()))
-            with throttle.in_flight, receiving:
-                if target.node.name in self._suspects:
-                    self._probe(target)
-                began = time.perf_counter()
-                replies = source.raw(commands, burst[0].database)
-                moved_bytes = sum(batch.size_bytes for batch in burst)
+            with throttle.turn:
+                if pause := throttle.pause(time.perf_counter()):
+                    time.sleep(pause)
+                with receiving:
+                    if target.node.name in self._suspects:
+                        self._probe(target)
+                    began = time.perf_counter()
+                    replies = source.raw(commands, burst[0].database)
+                estimated, moved_bytes = sum(map(estimated_seconds, burst)), sum(batch.size_bytes for batch in burst)
                 blocked = throttle.record(estimated, began, time.perf_counter(), moved_bytes, self._waits.share)
             for batch, reply in zip(burst, replies, strict=True):
                 if not isinstance(reply, Refused):
@@ -299,18 +256,6 @@ class KeyMover:
                     )
                 else:
                     raise Unreachable(f"{source.node.name} could not move keys to {target.node.name}: {reply}")
-
-    def _next_burst(self, waiting: deque[KeyBatch], throttle: SourceThrottle) -> tuple[list[KeyBatch], float]:
-        """Batches of one database that may be sent together, and how long they will block the source."""
-        burst = [waiting.popleft()]
-        estimated = estimated_seconds(burst[0])
-        while waiting and len(burst) < self._most_commands and waiting[0].database == burst[0].database:
-            seconds = estimated_seconds(waiting[0])
-            if not throttle.allows(estimated + seconds):
-                break
-            burst.append(waiting.popleft())
-            estimated += seconds
-        return burst, estimated
 
     def _probe(self, target: KeyLink) -> None:
         """Ask a target that a source could not reach before more is sent to it; raises Unreachable when it does not answer."""

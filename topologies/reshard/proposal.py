@@ -94,13 +94,15 @@ def propose(
         require_all_slots(cluster)
         _refuse_unfinished(Journal(fleet, inventory), cluster)
         chosen = method or choose_method(fleet, cluster)
-    sizes = slot_sizes(access, cluster, cluster.owners)
+    sizes = slot_sizes(access, cluster, cluster.owners) if measure != "slots" else {}
     if placement is not None:
         moves, goal = moves_to(cluster.owners, placement), "the given placement"
     else:
         shares = weights_for(cluster, weights or {}) | dict.fromkeys(joining or {}, 1.0)
         moves, goal = plan_moves(cluster.owners, shares, measure, sizes), _goal(shares, measure)
-    large = find_large_keys(access, cluster, [slot for move in moves for slot in move.slots]) if chosen == "keys" else ()
+    moving = [slot for move in moves for slot in move.slots]
+    sizes = sizes or slot_sizes(access, cluster, moving)
+    large = find_large_keys(access, cluster, moving) if chosen == "keys" else ()
     memory = memory_headroom(cluster) | dict(joining or {})
     return Proposal(
         goal=goal,

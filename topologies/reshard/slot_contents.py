@@ -1,30 +1,35 @@
 """What the slots of a running cluster hold, and how much memory their owners have."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from typing import Any
+from typing import Any, TypeVar
 
 from topologies.health.parameters import REQUEST_LIMITS
 from topologies.health.slots import ClusterSlots
 from topologies.reshard.cost import Headroom
 from topologies.reshard.large_keys import large_from_bytes
 from topologies.servers.key_connection import KeyLink
+from topologies.servers.node_connections import MOST_THREADS
 from topologies.servers.slot_keys import LargeKey, Size, estimate_sizes, large_keys_of
 from topologies.stack.inventory import Access
+
+T = TypeVar("T")
 
 
 def slot_sizes(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> dict[int, Size]:
     """Keys and estimated bytes of slots, in all databases."""
-    return {slot: size for link, own in _owners(access, cluster, slots) for slot, size in estimate_sizes(link, own).items()}
+    return {slot: size for sizes in _ask_owners(access, cluster, slots, estimate_sizes) for slot, size in sizes.items()}
 
 
 def find_large_keys(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> tuple[LargeKey, ...]:
     """Keys in slots, in all databases, that may block their node for too long while they move."""
     shortest_timeout = min(view.node_timeout_ms for view in cluster.views.values()) / 1000
-    found: list[LargeKey] = []
-    for link, own in _owners(access, cluster, slots):
-        found += large_keys_of(link, own, large_from_bytes(shortest_timeout, _longest_request(link)))
-    return tuple(found)
+
+    def search(link: KeyLink, own: list[int]) -> list[LargeKey]:
+        return large_keys_of(link, own, large_from_bytes(shortest_timeout, _longest_request(link)))
+
+    return tuple(key for keys in _ask_owners(access, cluster, slots, search) for key in keys)
 
 
 def _longest_request(link: KeyLink) -> int | None:
@@ -48,12 +53,18 @@ def memory_headroom(cluster: ClusterSlots) -> dict[str, Headroom]:
     }
 
 
-def _owners(access: Access, cluster: ClusterSlots, slots: Collection[int]) -> Iterator[tuple[KeyLink, list[int]]]:
-    """A connection to each primary that owns some of the slots, and these slots."""
-    wanted = set(slots)
-    for name in cluster.primaries:
-        own = sorted(wanted.intersection(cluster.slots_of(name)))
-        if own:
-            with closing(KeyLink(access, access.inventory.node(name))) as link:
-                link.ensure_ours()
-                yield link, own
+def _ask_owners(
+    access: Access, cluster: ClusterSlots, slots: Collection[int], question: Callable[[KeyLink, list[int]], T]
+) -> list[T]:
+    """Ask each primary that owns some of the slots about these, all at the same time."""
+    own: dict[str, list[int]] = {}
+    for slot in sorted(cluster.owners.keys() & slots):
+        own.setdefault(cluster.owners[slot], []).append(slot)
+
+    def ask(name: str) -> T:
+        with closing(KeyLink(access, access.inventory.node(name))) as link:
+            link.ensure_ours()
+            return question(link, own[name])
+
+    with ThreadPoolExecutor(MOST_THREADS, "node") as pool:
+        return list(pool.map(ask, own))

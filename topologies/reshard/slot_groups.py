@@ -6,19 +6,19 @@ from collections.abc import Iterator, Mapping, Sequence
 from topologies.reshard.slot_plan import Move
 from topologies.servers.slot_keys import Size
 
-GROUP_SLOTS = 128
-GROUP_KEYS = 4000
+GROUP_SLOTS = 256
+GROUP_KEYS = 8000
 GROUP_BYTES = 32_000_000
 
 
-def groups_of(moves: Sequence[Move], sizes: Mapping[int, Size], most_slots: int = GROUP_SLOTS) -> Iterator[Move]:
+def groups_of(moves: Sequence[Move], sizes: Mapping[int, Size]) -> Iterator[Move]:
     """Moves in groups that are half moved together, small enough for that to last a moment only."""
     for move in moves:
         group: list[int] = []
         held = Size()
         for slot in move.slots:
             size = sizes.get(slot, Size())
-            is_full = held.keys + size.keys > GROUP_KEYS or held.bytes + size.bytes > GROUP_BYTES or len(group) >= most_slots
+            is_full = held.keys + size.keys > GROUP_KEYS or held.bytes + size.bytes > GROUP_BYTES or len(group) >= GROUP_SLOTS
             if group and is_full:
                 yield Move(move.source, move.target, tuple(group))
                 group, held = [], Size()

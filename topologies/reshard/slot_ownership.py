@@ -9,11 +9,13 @@ then deletes their keys. So nothing is claimed during a switchover, and a claim 
 """
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
+from topologies.reshard.slot_link import SlotLink
 from topologies.reshard.slot_plan import Move
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused
@@ -26,38 +28,29 @@ REPLICA_SECONDS = 1.0
 REPLICA_POLL_SECONDS = 0.005
 
 
-def set_slots(link: KeyLink, slots: Sequence[int], state: str, node_id: str) -> None:
-    """CLUSTER SETSLOT for each slot; raises the server's refusal."""
-    for reply in link.raw([("CLUSTER", "SETSLOT", slot, state, node_id) for slot in slots]):
-        worked(reply)
-
-
-def assign(access: Access, cluster: ClusterSlots, links: Mapping[str, KeyLink], moves: Sequence[Move]) -> None:
-    """Give the slots of `moves`, all from one source, to their targets; many at once, because replicas are waited for only once.
+def assign(access: Access, cluster: ClusterSlots, links: Mapping[str, SlotLink], move: Move) -> None:
+    """Give the slots of `move` to its target.
 
     Raises Unreachable unless the source is seen to be empty: no slot changes hands without that.
     """
-    source, slots_for = moves[0].source, _slots_by_target(moves)
-    _require_empty(links[source], [slot for move in moves for slot in move.slots])
-    for name in (*slots_for, source):
-        _require_primary(links[name])
-    for target, slots in slots_for.items():
-        if access.inventory.engine.name == "valkey":  # it answers when its replicas know
-            set_slots(links[target], slots, "NODE", cluster.node_id(target))
-        else:
-            _claim(access, cluster, links[target], slots, cluster.node_id(target))
-    for target, slots in slots_for.items():
-        _wait_for_replicas(cluster, links, (source, target), slots, cluster.node_id(target))
-    commands: list[RawCommand] = [
-        ("CLUSTER", "SETSLOT", slot, "NODE", cluster.node_id(target)) for target, slots in slots_for.items() for slot in slots
-    ]
-    refused = [reply for reply in links[source].raw(commands) if isinstance(reply, Refused)]
-    if refused and "only with masters" not in str(refused[0]):  # it gave its last slot away and is a replica now
-        raise refused[0]
+    source, target, owner = links[move.source], links[move.target], cluster.node_id(move.target)
+    _require_empty(source, move.slots)
+    _require_primary(target)
+    _require_primary(source)
+    if access.inventory.engine.name == "valkey":  # it answers when its replicas know
+        target.set_slots(move.slots, "NODE", owner)
+    else:
+        _claim(access, cluster, target, move.slots, owner)
+    for name in (*cluster.replicas_of(move.source), *cluster.replicas_of(move.target)):
+        _wait_until_known(links[name], move.slots, owner)
+    try:
+        source.set_slots(move.slots, "NODE", owner)
+    except Refused as error:
+        if "only with masters" not in str(error):  # it gave its last slot away and is a replica now
+            raise
     for name in cluster.primaries:
-        if name != source:
-            own = set(slots_for.get(name, ()))
-            _tell(links[name], [command for command in commands if command[2] not in own])
+        if name not in (move.source, move.target):
+            _tell(links[name], move.slots, owner)
 
 
 def _require_empty(source: KeyLink, slots: Sequence[int]) -> None:
@@ -79,20 +72,10 @@ def _require_primary(link: KeyLink) -> None:
         raise Unreachable(f"{link.node.name} is no longer primary")
 
 
-def _slots_by_target(moves: Sequence[Move]) -> dict[str, list[int]]:
-    found: dict[str, list[int]] = {}
-    for move in moves:
-        found.setdefault(move.target, []).extend(move.slots)
-    return found
-
-
-def _tell(link: KeyLink, commands: list[RawCommand]) -> None:
-    """Tell a primary that takes no part; one that does not answer hears of it from the target."""
-    try:
-        link.ensure_ours()
-        link.raw(commands)
-    except ToolkitError:
-        return
+def _tell(link: SlotLink, slots: Sequence[int], owner: str) -> None:
+    """Tell a primary that takes no part what it has not heard yet; one that does not answer hears of it from the target."""
+    with suppress(ToolkitError):
+        link.set_slots(_unknown_slots(link, slots, owner), "NODE", owner)
 
 
 def _claim(access: Access, cluster: ClusterSlots, target: KeyLink, slots: Sequence[int], node_id: str) -> None:
@@ -113,18 +96,16 @@ def _claim(access: Access, cluster: ClusterSlots, target: KeyLink, slots: Sequen
         worked(reply)
 
 
-def _wait_for_replicas(
-    cluster: ClusterSlots, links: Mapping[str, KeyLink], ends: Sequence[str], slots: Sequence[int], node_id: str
-) -> None:
-    """Wait until the replicas of both ends know who owns the slots; a replica that does not answer is skipped."""
-    wanted = set(slots)
-    for name in [replica for end in ends for replica in cluster.replicas_of(end)]:
-        wait = Wait(f"{name} to know the new owner", REPLICA_SECONDS, REPLICA_POLL_SECONDS)
-        try:
-            while True:
-                answer: Any = links[name].ask("CLUSTER", "NODES")
-                line = next((node for node in cluster_nodes(answer.decode()) if node.node_id == node_id), None)
-                if line is None or wanted.issubset(slots_in(line.slots)) or not wait.pause():
-                    break
-        except ToolkitError:
-            continue
+def _wait_until_known(replica: KeyLink, slots: Sequence[int], owner: str) -> None:
+    """Wait until a replica knows who owns the slots; one that does not answer is skipped."""
+    wait = Wait(f"{replica.node.name} to know the new owner", REPLICA_SECONDS, REPLICA_POLL_SECONDS)
+    with suppress(ToolkitError):
+        while _unknown_slots(replica, slots, owner) and wait.pause():
+            pass
+
+
+def _unknown_slots(link: KeyLink, slots: Sequence[int], owner: str) -> list[int]:
+    """The slots that a node does not count to `owner` yet; none if it does not know that node, because it cannot then."""
+    answer: Any = link.ask("CLUSTER", "NODES")
+    line = next((node for node in cluster_nodes(answer.decode()) if node.node_id == owner), None)
+    return sorted(set(slots).difference(slots_in(line.slots))) if line else []

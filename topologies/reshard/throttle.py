@@ -1,9 +1,11 @@
 """How much a move may take from clients: how long a node works in one go, how much of its time, how many bytes per second.
 
 A source answers nobody during a burst of MIGRATE commands. Bursts are as long as the limit allows by an estimate, which is
-corrected by what bursts took. Besides, a PING to each end every few milliseconds measures what clients wait. While these waits
-are too long, because the machines are busy, sources pause between bursts. Too long is more than the limit, and more than twice
-the wait before the move, because pauses do not help against other load.
+corrected by what bursts took. A node sends one burst at a time, and receives one at a time.
+
+A PING to each end every few milliseconds measures what clients wait. While these waits are too long, because the machines are
+busy, sources pause between bursts. Too long is twice the limit, or twice the wait before the move if that is more, because
+pauses do not help against other load.
 """
 
 import sys
@@ -18,17 +20,15 @@ from topologies.errors import ToolkitError
 from topologies.servers.key_connection import KeyLink
 from topologies.stack.inventory import Access
 
-BURSTS_IN_FLIGHT = 2
-"""Bursts of one source that are sent at the same time: while one is answered, the source works on the next."""
-EXCHANGE_SECONDS = 0.0008
-"""What an exchange with a node takes besides the node's work, most of it in this process."""
+EXCHANGE_SECONDS = 0.0002
+"""What an exchange with a node takes in this process."""
 PING_SECONDS = 0.01
 WINDOW = 64
 """Number of waits that are judged together."""
 JUDGED_PART = 0.9
 """This part of the waits in a window has to be within the limit."""
 LEAST_SHARE = 0.4
-USUAL_PINGS = 20
+USUAL_PINGS = 10
 USUAL_PAUSE_SECONDS = 0.002
 SWITCH_SECONDS = 0.0005
 """How long a thread of this process may keep others waiting. With Python's default of 5 ms, that would be measured."""
@@ -41,24 +41,33 @@ class Limits:
     `bytes_per_second`: the most that one source sends, in bytes of memory; None for no limit.
     """
 
-    stall_seconds: float = 0.005
+    stall_seconds: float = 0.002
     bytes_per_second: float | None = None
+
+    def bursts_in_flight(self, round_trip_seconds: float) -> int:
+        """One burst, and those that fit on the way to a distant node.
+
+        A server sends replies only after all commands that have arrived, so a client would wait for every burst in its queue.
+        """
+        return 1 + int(round_trip_seconds / self.stall_seconds)
 
 
 class SourceThrottle:
-    """Limits the bursts of one source; shared by all threads that move its keys. `in_flight` is held during a burst."""
+    """Limits the bursts of one source; shared by all threads that move its keys. `turn` is held while it works for one."""
 
-    def __init__(self, limits: Limits) -> None:
-        self.in_flight = threading.Semaphore(BURSTS_IN_FLIGHT)
+    def __init__(self, limits: Limits, round_trip_seconds: float = 0.0) -> None:
+        self.turn = threading.Semaphore(limits.bursts_in_flight(round_trip_seconds))
+        self._exchange_seconds = EXCHANGE_SECONDS + round_trip_seconds
         self._limits = limits
         self._correction = 1.0
         self._mutex = threading.Lock()
         self._next_start = 0.0
         self._last_end = 0.0
 
-    def allows(self, estimated_seconds: float) -> bool:
-        """Whether a burst may be as long as that."""
-        return estimated_seconds * self._correction <= self._limits.stall_seconds / BURSTS_IN_FLIGHT
+    @property
+    def burst_seconds(self) -> float:
+        """How long a burst may be by its estimate."""
+        return self._limits.stall_seconds / self._correction
 
     def pause(self, now: float) -> float:
         """Seconds until the next burst may begin."""
@@ -68,16 +77,15 @@ class SourceThrottle:
     def record(self, estimated_seconds: float, began: float, ended: float, moved_bytes: int, share: float) -> float:
         """Note a burst; returns for how many seconds it blocked the source, which may have been busy with the one before.
 
-        The estimate follows slow bursts at once and quick ones slowly, because clients notice the slow ones. The next burst may
-        begin when moving takes no more than `share` of the source's time, and sends no more bytes per second than allowed.
+        The next burst may begin when moving takes no more than `share` of the source's time, and sends no more bytes per second
+        than allowed.
         """
         with self._mutex:
-            began = max(began, self._last_end)
-            blocked = max(1e-6, ended - began)
+            began = max(began, self._last_end - self._exchange_seconds)
+            blocked = max(1e-6, ended - began - self._exchange_seconds)
             self._last_end = ended
-            measured = max(0.0, blocked - EXCHANGE_SECONDS) / estimated_seconds
-            weight = 0.5 if measured > self._correction else 0.05
-            self._correction = min(8.0, max(0.1, (1 - weight) * self._correction + weight * measured))
+            step = _correction_step(blocked / (estimated_seconds * self._correction))
+            self._correction = min(8.0, max(0.1, self._correction * step))
             spacing = blocked / share
             if self._limits.bytes_per_second:
                 spacing = max(spacing, moved_bytes / self._limits.bytes_per_second)
@@ -85,11 +93,19 @@ class SourceThrottle:
         return blocked
 
 
+def _correction_step(ratio: float) -> float:
+    """The factor for the estimate after a burst that took `ratio` times as long. It settles where two in three are within it.
+
+    One very late burst changes little: mostly the scheduler or the disk has delayed it, and smaller bursts would not help.
+    """
+    return 0.95 if ratio <= 1 else min(1.5, max(1.1, ratio / 2))
+
+
 class ClientWaits:
     """What clients wait, and `share`: the part of its time that a source may therefore spend on moving."""
 
     def __init__(self, limits: Limits) -> None:
-        self._limit = limits.stall_seconds
+        self._limit = 2 * limits.stall_seconds
         self._waits: deque[float] = deque(maxlen=WINDOW)
         self._new = 0
         self.share = 1.0
@@ -113,12 +129,12 @@ class ClientWaits:
 
 def slow_wait(waits: Collection[float]) -> float:
     """The wait that nine of ten waits do not exceed."""
-    return sorted(waits)[int(len(waits) * JUDGED_PART)]
+    return sorted(waits)[int(len(waits) * JUDGED_PART)] if waits else 0.0
 
 
-def usual_wait(access: Access, nodes: Iterable[str]) -> float:
-    """A slow wait at these nodes now, in seconds. Nodes that do not answer are left out; the mover will notice them."""
-    waits = [0.0]
+def usual_waits(access: Access, nodes: Collection[str]) -> dict[str, list[float]]:
+    """The seconds that some PINGs to each node take now. A node that does not answer has none; the mover will notice it."""
+    waits: dict[str, list[float]] = {name: [] for name in nodes}
     with ExitStack() as stack:
         links = _open_links(access, nodes, stack)
         for number in range(1 + USUAL_PINGS):
@@ -130,9 +146,9 @@ def usual_wait(access: Access, nodes: Iterable[str]) -> float:
                     links.remove(link)
                     continue
                 if number:  # the first PING opens the connection
-                    waits.append(time.perf_counter() - began)
+                    waits[link.node.name].append(time.perf_counter() - began)
             time.sleep(USUAL_PAUSE_SECONDS)
-    return slow_wait(waits)
+    return waits
 
 
 def measure_waits(access: Access, nodes: Iterable[str], waits: ClientWaits, stop: threading.Event) -> None:

@@ -6,8 +6,9 @@ address that was used before.
 """
 
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
@@ -129,10 +130,29 @@ class Link:
 
     def ask_all(self, commands: Sequence[Command]) -> list[Reply | Refused]:
         """The replies to several commands that are sent at once; the error of a single command takes the place of its reply."""
+        with self.asking(commands) as replies:
+            pass
+        return replies
+
+    @contextmanager
+    def asking(self, commands: Sequence[Command]) -> Iterator[list[Reply | Refused]]:
+        """Send commands, and read their replies into the list when the block ends; meanwhile other links can be asked."""
         if not self._lock.acquire(blocking=False):
             raise Unreachable(f"{self.node.name} has not answered an earlier command yet")
         try:
-            return self._exchange(commands)
+            if not self._open:
+                self._connect()
+                self._open = True
+            self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
+            replies: list[Reply | Refused] = []
+            yield replies
+            replies += [self._read() for _ in commands]
+        except redis.RedisError as error:
+            self.close()
+            raise self._explain(error) from None
+        except BaseException:
+            self.close()
+            raise
         finally:
             self._lock.release()
 
@@ -158,20 +178,6 @@ class Link:
         self._open = False
         self._verified = False
         self._connection.disconnect()
-
-    def _exchange(self, commands: Sequence[Command]) -> list[Reply | Refused]:
-        try:
-            if not self._open:
-                self._connect()
-                self._open = True
-            self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
-            return [self._read() for _ in commands]
-        except redis.RedisError as error:
-            self.close()
-            raise self._explain(error) from None
-        except BaseException:
-            self.close()
-            raise
 
     def _connect(self) -> None:
         for connection in self._connections:

@@ -1,4 +1,4 @@
-"""How the groups of a source overlap: carried by some, assigned together by another, and what a failure of either leaves."""
+"""How the groups of a source overlap, and what a failure to move or to assign one leaves."""
 
 import threading
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from tests.waiting import wait_until
 from topologies.errors import Unreachable
 from topologies.health.slots import cluster_slots
 from topologies.reshard import key_mover as module
-from topologies.reshard.key_mover import GROUPS_TO_ASSIGN, KeyMover, Progress
+from topologies.reshard.key_mover import MOVERS_PER_SOURCE, KeyMover, Progress
 from topologies.reshard.slot_groups import groups_of
 from topologies.reshard.slot_plan import Move
 from topologies.reshard.throttle import Limits
@@ -35,22 +35,22 @@ class Notes:
 
 
 class Rig:
-    """A mover whose keys move at once; `assign` of a batch calls `before` with its size."""
+    """A mover whose keys move at once; `assign` calls `before`."""
 
-    def __init__(self, patch: pytest.MonkeyPatch, before: Callable[["Rig", int], None] = lambda *_: None) -> None:
+    def __init__(self, patch: pytest.MonkeyPatch, before: Callable[["Rig"], None] = lambda *_: None) -> None:
         cluster = formed()
         self.before = before
         credentials = Credentials.of({"admin": "secret"})
         self.notes = Notes()
         self.carried = 0
-        self.batches: list[int] = []
+        self.assigned: list[Move] = []
         self._mutex = threading.Lock()
         live = cluster_slots(cluster.observe(), cluster.inventory)
         access = Access(inventory=cluster.inventory, credentials=credentials)
         self.progress = Progress(len(SLOTS), Size())
         notes: Any = self.notes
         self.mover = KeyMover(access, live, notes, self.progress, Limits())
-        patch.setattr(module, "usual_wait", lambda *_: 0.0)
+        patch.setattr(module, "usual_waits", lambda _access, nodes: {name: [] for name in nodes})
         patch.setattr(module, "measure_waits", lambda *_: None)
         patch.setattr(module, "assign", self._assign)
         patch.setattr(self.mover, "_move", self._move)
@@ -61,9 +61,8 @@ class Rig:
             return self.carried
 
     def _assign(self, *arguments: Any) -> None:
-        count = len(arguments[-1])
-        self.before(self, count)
-        self.batches.append(count)
+        self.before(self)
+        self.assigned.append(arguments[-1])
 
     def run(self) -> None:
         threads = self.mover.start([Move("node-1-1", "node-2-1", SLOTS)], {})
@@ -73,26 +72,26 @@ class Rig:
         self.mover.end()
 
 
-def test_every_group_is_assigned_and_closed_once_however_they_are_bundled(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_group_is_assigned_and_closed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     rig = Rig(monkeypatch)
     rig.run()
     assert rig.mover.failures == []
-    assert sum(rig.batches) == GROUPS
+    assert sorted(slot for group in rig.assigned for slot in group.slots) == list(SLOTS)
     assert sorted(rig.notes.closed_numbers) == list(range(1, GROUPS + 1))
     assert rig.progress.slots == len(SLOTS)
 
 
-def test_groups_that_wait_to_be_assigned_are_bounded_and_then_assigned_together(monkeypatch: pytest.MonkeyPatch) -> None:
-    def once_carriers_wait(rig: Rig, count: int) -> None:
-        if not rig.batches:
-            most = count + GROUPS_TO_ASSIGN + module.MOVERS_PER_SOURCE
-            wait_until("carriers that wait", lambda: "" if rig.carried == most else f"{rig.carried} of {most}", 10)
+def test_a_group_moves_while_another_is_assigned_and_no_more_are_half_moved(monkeypatch: pytest.MonkeyPatch) -> None:
+    half_moved = []
 
-    rig = Rig(monkeypatch, once_carriers_wait)
+    def once_all_have_a_group(rig: Rig) -> None:
+        wait_until("a group for each mover", lambda: "" if rig.carried >= MOVERS_PER_SOURCE else str(rig.carried), 10)
+        half_moved.append(rig.carried - len(rig.assigned))
+
+    rig = Rig(monkeypatch, once_all_have_a_group)
     rig.run()
     assert rig.mover.failures == []
-    assert rig.batches[1] > 1
-    assert sum(rig.batches) == GROUPS
+    assert max(half_moved) == MOVERS_PER_SOURCE
 
 
 def test_a_failure_to_assign_stops_the_carriers_and_closes_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -101,7 +100,8 @@ def test_a_failure_to_assign_stops_the_carriers_and_closes_nothing(monkeypatch: 
 
     rig = Rig(monkeypatch, fail)
     rig.run()
-    assert [str(failure) for failure in rig.mover.failures] == ["the target is gone"]
+    assert {str(failure) for failure in rig.mover.failures} == {"the target is gone"}
+    assert rig.carried <= MOVERS_PER_SOURCE
     assert rig.notes.closed_numbers == []
     assert rig.progress.slots == 0
 
@@ -120,7 +120,7 @@ def test_a_failure_to_carry_leaves_what_has_moved_to_be_assigned(monkeypatch: py
     rig.run()
     assert "the source is gone" in [str(failure) for failure in rig.mover.failures]
     assert 4 not in rig.notes.closed_numbers
-    assert sum(rig.batches) == rig.carried - 1
+    assert len(rig.assigned) == rig.carried - 1
 
 
 def test_keys_that_come_to_an_empty_slot_before_it_is_marked_are_moved(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -129,7 +129,7 @@ def test_keys_that_come_to_an_empty_slot_before_it_is_marked_are_moved(monkeypat
     marked: list[str] = []
     carried: list[KeyBatch] = []
 
-    def mark(_link: Any, _slots: Any, state: str, _node_id: str) -> None:
+    def mark(_slots: Any, state: str, _node_id: str) -> None:
         if not marked:
             there.append(KeyBatch(7, 0, 100, (b"session",)))  # a client that was served between the first look and the mark
         marked.append(state)
@@ -139,12 +139,12 @@ def test_keys_that_come_to_an_empty_slot_before_it_is_marked_are_moved(monkeypat
         there[:] = [call for call in there if call not in calls]
 
     rig = Rig(monkeypatch)
+    rig.mover._calibrate(["node-1-1"])
     monkeypatch.undo()
-    monkeypatch.setattr(module, "set_slots", mark)
     monkeypatch.setattr(module, "list_keys", lambda *_: list(there))
     monkeypatch.setattr(rig.mover, "_migrate", carry)
     monkeypatch.setattr(rig.notes, "add_half_moved", lambda _group: 1, raising=False)
-    link: Any = SimpleNamespace(ensure_ours=lambda: None)
+    link: Any = SimpleNamespace(ensure_ours=lambda: None, set_slots=mark)
     assert rig.mover._move({"node-1-1": link, "node-2-1": link}, Move("node-1-1", "node-2-1", (7,)), half_moved=True) == 1
     assert marked == ["IMPORTING", "MIGRATING"]
     assert [call.keys for call in carried] == [(b"session",)]

@@ -7,7 +7,7 @@ from topologies.servers.slot_keys import Size
 
 def test_groups_are_bounded_by_slots_keys_and_bytes_and_keep_every_slot() -> None:
     light = Move("a", "b", tuple(range(1000)))
-    assert [len(g.slots) for g in groups_of([light], {})] == [GROUP_SLOTS] * 7 + [1000 - 7 * GROUP_SLOTS]
+    assert [len(g.slots) for g in groups_of([light], {})] == [GROUP_SLOTS] * 3 + [1000 - 3 * GROUP_SLOTS]
     many = {slot: Size(GROUP_KEYS // 2, 1) for slot in range(10)}
     assert [len(g.slots) for g in groups_of([Move("a", "b", tuple(range(10)))], many)] == [2] * 5
     heavy = {slot: Size(1, GROUP_BYTES + 1) for slot in range(3)}

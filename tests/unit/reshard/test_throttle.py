@@ -2,25 +2,38 @@
 
 import pytest
 
-from topologies.reshard.throttle import BURSTS_IN_FLIGHT, LEAST_SHARE, WINDOW, ClientWaits, Limits, SourceThrottle
+from topologies.reshard.throttle import EXCHANGE_SECONDS, LEAST_SHARE, WINDOW, ClientWaits, Limits, SourceThrottle
 
 LIMITS = Limits(stall_seconds=0.005)
 
 
 def burst(throttle: SourceThrottle, began: float, ended: float, moved_bytes: int = 1000, share: float = 1.0) -> float:
-    return throttle.record(0.002, began, ended, moved_bytes, share)
+    """A burst that keeps the source busy from `began` to `ended`."""
+    return throttle.record(0.002, began, ended + EXCHANGE_SECONDS, moved_bytes, share)
 
 
-def test_bursts_follow_slow_ones_at_once_and_quick_ones_slowly() -> None:
-    throttle, most = SourceThrottle(LIMITS), LIMITS.stall_seconds / BURSTS_IN_FLIGHT
-    assert throttle.allows(most)
-    assert not throttle.allows(1.02 * most)
-    burst(throttle, 0.0, 0.008)
-    assert not throttle.allows(most / 2), "the last burst took four times what was estimated"
-    for number in range(1, 21):
-        burst(throttle, number, number + 0.002)
-    assert throttle.allows(most * 0.6)
-    assert not throttle.allows(most), "one quick burst after the other has not made up for it yet"
+def settled(slowness: float, round_trip: float = 0.0, bursts: int = 60) -> SourceThrottle:
+    """A throttle after bursts that took `slowness` times their estimate."""
+    throttle = SourceThrottle(LIMITS, round_trip)
+    for second in range(1, bursts + 1):
+        burst(throttle, second, second + 0.002 * slowness + round_trip)
+    return throttle
+
+
+@pytest.mark.parametrize("slowness", [0.25, 1, 4])
+@pytest.mark.parametrize("round_trip", [0, 0.03])
+def test_bursts_come_to_take_as_long_as_the_limit_however_far_the_node_is(slowness: float, round_trip: float) -> None:
+    assert settled(slowness, round_trip).burst_seconds * slowness == pytest.approx(LIMITS.stall_seconds, rel=0.11)
+
+
+def test_one_late_burst_changes_little_and_several_change_much() -> None:
+    assert settled(50, bursts=1).burst_seconds > LIMITS.stall_seconds / 2
+    assert settled(50, bursts=5).burst_seconds < LIMITS.stall_seconds / 7
+
+
+def test_only_a_distant_node_gets_several_bursts_at_once() -> None:
+    assert LIMITS.bursts_in_flight(0.0002) == 1
+    assert LIMITS.bursts_in_flight(0.012) == 3
 
 
 def test_a_burst_counts_from_the_end_of_the_one_before_it() -> None:
