@@ -13,15 +13,16 @@ import yaml
 from tests.conftest import TLS_MODE
 from tests.live.harness import Stack, deployed_stack, engine
 from topologies.spec.load import parse_spec
+from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.stack.program_project import OUTPUTS_VARIABLE
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
-from topologies.throwaway.stack import OWNER, throwaway_stack
+from topologies.throwaway.stack import throwaway_stack
 
 
 class SandboxStack(Stack):
     @property
     def owner(self) -> str:
-        return OWNER
+        return THROWAWAY_OWNER
 
     @property
     def env(self) -> dict[str, str]:

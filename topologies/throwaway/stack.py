@@ -32,14 +32,13 @@ from topologies.servers.tls_handshake import fingerprint
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.load import spec_from_data
 from topologies.stack.inventory import Access, Credentials, Inventory
+from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.throwaway.isolation import isolated
 from topologies.throwaway.lease import create_carrier, hold_lease, lease_files, leased
 from topologies.throwaway.names import new_name
 from topologies.throwaway.network import claim_network
 from topologies.throwaway.removal import SANDBOX, remove_abandoned, remove_stack
 
-OWNER = "throwaway"
-"""In place of the id of a Pulumi backend, so that no real stack adopts anything of it."""
 AT_ONCE = 8
 
 log = logging.getLogger(__name__)
@@ -92,7 +91,7 @@ def throwaway_stack(
         progress(f"creating {name}")
         # Ctrl-C interrupts only the main thread. So every request in the pool has ended before the removal lists what exists.
         with _docker_errors(name), ThreadPoolExecutor(AT_ONCE) as pool:
-            plan_for = partial(make_plan, checked, name, owner=OWNER, labels=labels)
+            plan_for = partial(make_plan, checked, name, owner=THROWAWAY_OWNER, labels=labels)
             plan = pool.submit(claim_network, client, checked, name, plan_for).result()
             create_volumes(plan)
             stack = _start(client, pool, plan, held)

@@ -16,7 +16,7 @@ from topologies.servers.acl_users import User, declared_user, live_user, user_pr
 from topologies.spec.acl_syntax import allowed_commands
 from topologies.spec.server_parameters import OWNED, recorded
 from topologies.stack.inventory import Access, Credentials
-from topologies.throwaway.stack import OWNER
+from topologies.stack.ownership import THROWAWAY_OWNER
 
 CLUSTER = inventory_of("cluster", parameters={"hz": 20})
 NODE = CLUSTER.node("node-1-1")
@@ -188,7 +188,7 @@ def test_every_loosened_limit_of_a_container_is_drift(part: str, field: str, val
 
 
 def test_the_restart_policy_of_a_throwaway_stack_is_no_drift() -> None:
-    assert declared_container(CLUSTER.model_copy(update={"owner": OWNER}), NODE)["restart policy"] == "on-failure"
+    assert declared_container(CLUSTER.model_copy(update={"owner": THROWAWAY_OWNER}), NODE)["restart policy"] == "on-failure"
 
 
 def test_another_image_and_another_volume_are_drift() -> None:
