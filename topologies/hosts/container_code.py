@@ -96,7 +96,7 @@ def _imports(tree: ast.AST) -> Iterator[str]:
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
         elif isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names if alias.name.partition(".")[0] == PACKAGE.name)
-        else:
+        elif not isinstance(node, ast.expr):  # most of a tree, and never with an import
             yield from _imports(node)
 
 
