@@ -177,7 +177,7 @@ def test_failures_of_servers_and_of_the_network_only_cost_time(stack: Stack, rec
     durable = ("--appendonly", "yes", "--appendfsync", "always", "--enable-debug-command", "yes")
     with plain_source(*durable, "--repl-backlog-size", "256kb", password=PASSWORD) as origin:
         origin.fill(KEYS)
-        places = [origin.beside_network, lambda: plain_client(access)]
+        places = [origin.client, lambda: plain_client(access)]
         with MovingLoad(places, "trouble") as load, ThreadPoolExecutor(1) as pool:
             for fail in (fail_over, break_network, crash):
                 running = begin_again(pool, stack, origin)
