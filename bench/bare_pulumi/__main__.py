@@ -37,4 +37,7 @@ if os.environ.get("WITH_DYNAMIC_RESOURCE"):
         def create(self, props: dict[str, object]) -> dynamic.CreateResult:
             return dynamic.CreateResult("nothing", props)
 
-    dynamic.Resource(Nothing(), "nothing", {})
+    class Dynamic(dynamic.Resource):
+        pass
+
+    Dynamic(Nothing(), "nothing", {})

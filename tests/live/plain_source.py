@@ -17,6 +17,8 @@ from topologies.migration.relay import NUMBER
 from topologies.spec.host_names import LOCAL_HOST
 
 PURPOSE = "plain-source"
+BY_FULL_PATH = ("sh", "-c", 'exec "$(command -v "$0")" "$@"')
+"""Else a server does not find its own program for DEBUG CRASH-AND-RECOVER."""
 PORT = 6379
 
 
@@ -75,7 +77,7 @@ def plain_source(*options: str, image: str = "redis-8.0", password: str = "", de
     login = ["--requirepass", password] if password else []
     container = engine.containers.run(
         derived or f"redis-topologies/node:{image}",
-        [f"{name}-server", "--protected-mode", "no", *login, *options],
+        [*BY_FULL_PATH, f"{name}-server", "--protected-mode", "no", *login, *options],
         detach=True,
         ports={f"{PORT}/tcp": ("127.0.0.1", 0)},
         labels=owned_objects.labels(PURPOSE, "none"),
