@@ -42,4 +42,9 @@ class Comparison:
 
 def spread(values: Sequence[float]) -> str:
     """Minimum, median and maximum."""
-    return " / ".join(f"{value:,.3g}" for value in (min(values), statistics.median(values), max(values))) if values else ""
+    return " / ".join(_rounded(value) for value in (min(values), statistics.median(values), max(values))) if values else ""
+
+
+def _rounded(value: float) -> str:
+    """Three digits, without an exponent."""
+    return f"{float(f'{value:.3g}'):,g}"

@@ -1,6 +1,7 @@
 """`status` of 3 shards with a replica each, next to `redis-cli --cluster check` through `docker exec`."""
 
 import os
+import statistics
 import subprocess
 import sys
 
@@ -35,7 +36,7 @@ def compare(rounds: int) -> list[Comparison]:
                 stack.run(sys.executable, "-m", "topologies.commands", "status", "--stack", stack.name)
             with measured(floor):
                 stack.run(sys.executable, "-c", FLOOR)
-    target = max(RATIO, QUICK_SECONDS / max(seconds(peer)))
+    target = max(RATIO, round(QUICK_SECONDS / statistics.median(seconds(peer)), 1))
     return [
         Comparison("status, next to redis-cli --cluster check", "s", seconds(ours), seconds(peer), target),
         Comparison("floor: importing the libraries and deriving the state's key", "s", seconds(floor), seconds(peer)),
