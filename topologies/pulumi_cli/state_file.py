@@ -30,10 +30,7 @@ def read_state(backend: Path, project: str, stack: str) -> State | None:
         if any(other.suffix not in (".bak", ".attrs") for other in file.parent.glob(f"{file.name}.*")):  # a compressed one
             return None
         stored = json.loads(file.read_bytes())
-        deployment = stored["checkpoint"]["latest"]
-        return (
-            {"version": VERSION, "deployment": deployment} if stored["version"] == VERSION and deployment["resources"] else None
-        )
+        return {"version": VERSION, "deployment": stored["checkpoint"].get("latest")} if stored["version"] == VERSION else None
     except (OSError, ValueError, LookupError, TypeError) as error:
         log.debug("Pulumi has to read %s: %r", file, error)
         return None
@@ -43,6 +40,8 @@ def decrypted(state: State, environment: Mapping[str, str], folder: Path) -> Sta
     """What `pulumi stack export --show-secrets` prints, when it runs in `folder` with `environment`."""
     from cryptography.exceptions import InvalidTag  # noqa: PLC0415 - not every command reads secrets
 
+    if not (state["deployment"] or {}).get("resources"):  # then Pulumi checks the passphrase by the stack's configuration
+        return None
     try:
         _, salt, proof = state["deployment"]["secrets_providers"]["state"]["salt"].split(":", 2)
         decrypt = _decrypter(_passphrase(environment, folder), salt)

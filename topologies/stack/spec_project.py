@@ -27,7 +27,7 @@ FOLDER_VARIABLE = "REDIS_TOPOLOGIES_PROJECT"
 PROGRAM_IMPORT = "from topologies.provision.program import run"
 BUILT_IN_FILES = {
     "Pulumi.yaml": f"name: {PROJECT}\nruntime: python\nstackConfigDir: {GENERATED}\n",
-    "__main__.py": f"{PROGRAM_IMPORT}\n\nrun()\n",
+    "__main__.py": f"import gc\n\ngc.disable()\n\n{PROGRAM_IMPORT}\n\nrun()\n",
 }
 
 

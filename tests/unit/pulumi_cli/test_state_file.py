@@ -74,6 +74,11 @@ def test_an_unusual_file_is_left_to_pulumi(home, file, text):
     assert home.outputs == {"from": "Pulumi"}
 
 
+def test_a_stack_that_was_never_up_has_no_deployment(home, file):
+    file.write_text('{"version": 3, "checkpoint": {"stack": "organization/shop/dev"}}')
+    assert home.export() == {"version": 3, "deployment": None}
+
+
 def test_a_compressed_state_may_be_the_newer_one(home, file):
     file.with_name("dev.json.gz").touch()
     assert home.export() == {"from": "Pulumi"}
