@@ -86,8 +86,8 @@ def main(
             require_shards(receiver.access().inventory, shards)
         restore_moment(stack, at, to, replace, as_json)
     elif is_made and shards is not None and isinstance(receiver, SpecStack):
-        if replace or rebuild_first or open_early:
-            raise UsageError(f"stack {to} is made by --shards; leave --replace, --rebuild and --open-early out")
+        if unfit := [option for option in ("--replace", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
+            raise UsageError(f"stack {to} is made by --shards; leave {', '.join(unfit)} out")
         _restore_into_new(backups_of(stack), backup, shards, receiver, as_json)
     else:
         backups = backups_of(stack)
