@@ -11,12 +11,10 @@ from typing import Any
 from topologies.errors import CheckFailed
 from topologies.plan.outputs import with_primary
 from topologies.provision.recovery import PRIMARY_TYPE
+from topologies.pulumi_cli.state_file import SECRET, STACK_TYPE
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE, stacks_in_state
 from topologies.stack.stack import Stack
-
-STACK_TYPE = "pulumi:pulumi:Stack"
-SECRET_SIGNATURE = "1b47061264138c4ac30d75fd1eb44270"  # noqa: S105 - how Pulumi marks any secret value
 
 
 def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
@@ -54,7 +52,7 @@ def with_published_primary(state: Mapping[str, Any], inventory: Inventory, name:
 
 
 def _is_secret(value: Mapping[str, Any]) -> bool:
-    return len(value) == 2 and SECRET_SIGNATURE in value.values() and "plaintext" in value
+    return len(value) == 2 and SECRET in value.values() and "plaintext" in value
 
 
 def _is_inventory(value: Mapping[str, Any], inventory: Inventory) -> bool:

@@ -10,8 +10,9 @@ from topologies.converge.hand_back import can_take_back
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
-from topologies.provision.publishing import SECRET_SIGNATURE, STACK_TYPE, publish_primary, with_published_primary
+from topologies.provision.publishing import publish_primary, with_published_primary
 from topologies.provision.recovery import PRIMARY_TYPE
+from topologies.pulumi_cli.state_file import SECRET, SIGNATURE, STACK_TYPE
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE
@@ -26,7 +27,7 @@ def inventory_of(plan):
 
 
 def secret(value):
-    return {"4dabf18193072939515e22adb298388d": SECRET_SIGNATURE, "plaintext": json.dumps(value)}
+    return {SIGNATURE: SECRET, "plaintext": json.dumps(value)}
 
 
 def state_of(primaries):
