@@ -21,7 +21,7 @@ from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import node_client
 from topologies.spec.engine_versions import TESTED, reads_data_of, release
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=210)]
 
 SPEC = {
     "topology": "cluster",
