@@ -17,7 +17,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from bench.client_latency import observed
+from bench.client_latency import with_p99
 from bench.comparison import Comparison
 from bench.pulumi_stack import ROOT, PulumiStack, pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
@@ -187,21 +187,13 @@ def _measure(rounds: int, scale: float) -> tuple[dict[str, tuple[float, ...]], d
     return {name: tuple(values) for name, values in figures.items()}, usages
 
 
-@contextmanager
-def _p99(access: Access, p99s: list[float]) -> Iterator[None]:
-    found: dict[str, float] = {}
-    with observed(access, found):
-        yield
-    p99s.append(found["p99_ms"])
-
-
 def _save_with_plain_tools(stack: Measured, figures: dict[str, list[float]], usages: dict[str, list[Usage]]) -> None:
     """Leaves the repository empty: restic stores nothing twice."""
     access, empty = stack.stack.access, f"{RESTIC} forget --host {{}} --unsafe-allow-remove-all --prune"
     _settle(access)
-    with _p99(access, figures["quiet p99"]):
+    with with_p99(access, figures["quiet p99"]):
         time.sleep(QUIET_SECONDS)
-    with _p99(access, figures["save p99"]), measured(usages["save"]) as save:
+    with with_p99(access, figures["save p99"]), measured(usages["save"]) as save:
         _save(stack)
     copied = stack.timed("cp /data/dump.rdb /out/copy && sync /out/copy", then=empty.format("redis-topologies"))
     figures["save and copy"].append(save.seconds + copied)
@@ -223,7 +215,7 @@ def _save(stack: Measured) -> None:
 def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usages: dict[str, list[Usage]]) -> None:
     access = stack.stack.access
     _settle(access)
-    with _p99(access, figures["backup p99"]), measured(usages["backup"]):
+    with with_p99(access, figures["backup p99"]), measured(usages["backup"]):
         backup = stack.command(STORED, "backup", "create")
     (shard,) = backup.result["shards"]
     figures["megabytes"].append(shard["bytes"] / 1e6)

@@ -96,6 +96,15 @@ def observed(access: Access, figures: dict[str, float], refresh_every: int = REF
         figures.update(summarised([wait for wait in waits if wait[0] >= began]))
 
 
+@contextmanager
+def with_p99(access: Access, p99s_ms: list[float]) -> Iterator[None]:
+    """Append a client's p99 during the block to `p99s_ms`."""
+    figures: dict[str, float] = {}
+    with observed(access, figures):
+        yield
+    p99s_ms.append(figures["p99_ms"])
+
+
 def summarised(waits: Waits) -> dict[str, float]:
     """Figures of all requests together, and the longest wait of those that were not redirected."""
     took = sorted(seconds for _, seconds, _ in waits) or [float("nan")]

@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench.client_latency import observed
+from bench.client_latency import with_p99
 from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
 from bench.usage import Usage, measured, resources, seconds
@@ -97,9 +97,9 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
             keys, figures = int(usual_keys * scale), Rounds()
             with source_with(keys, script, size) as (source, source_access, container):
                 for _ in range(rounds):
-                    with _clients(source_access, figures.quiet):
+                    with with_p99(source_access, figures.quiet):
                         time.sleep(QUIET_SECONDS)
-                    with _clients(source_access, figures.migrating), measured(figures.ours):
+                    with with_p99(source_access, figures.migrating), measured(figures.ours):
                         figures.copy_seconds.append(_migrate(source, stack.access))
                     abandon(stack.access)
                     _reset(stack.access)
@@ -107,14 +107,6 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
                     _reset(stack.access)
             found += figures.comparisons(kind, keys)
     return found
-
-
-@contextmanager
-def _clients(source: Access, p99s: list[float]) -> Iterator[None]:
-    figures: dict[str, float] = {}
-    with observed(source, figures):
-        yield
-    p99s.append(figures["p99_ms"])
 
 
 def _migrate(source: Source, access: Access) -> float:
@@ -129,7 +121,7 @@ def _migrate(source: Source, access: Access) -> float:
 
 
 def _fetch_and_replay(source: Access, container: str, access: Access, p99s: list[float]) -> Usage:
-    with _clients(source, p99s), measured([]) as fetch:
+    with with_p99(source, p99s), measured([]) as fetch:
         docker("exec", "-e", f"REDISCLI_AUTH={PASSWORD}", container, "redis-cli", "--user", "admin", "--rdb", SNAPSHOT)
     with TemporaryDirectory() as folder, measured([]) as replay:
         path = Path(folder) / "dump.rdb"

@@ -12,7 +12,7 @@ from typing import Any
 
 from redis.crc import key_slot
 
-from bench.client_latency import observed
+from bench.client_latency import observed, with_p99
 from bench.comparison import Comparison
 from bench.usage import measured
 from topologies.errors import CheckFailed
@@ -54,12 +54,10 @@ class Side:
     megabytes: list[float] = field(default_factory=list)
 
     def measure(self, access: Access) -> None:
-        figures: dict[str, float] = {}
-        with self.prepare(access) as move, observed(access, figures), measured([]) as usage:
+        with self.prepare(access) as move, with_p99(access, self.p99s), measured([]) as usage:
             move()
         keys = _arrived_keys(access, self.slots)
         self.speeds.append(keys / usage.seconds)
-        self.p99s.append(figures["p99_ms"])
         self.cpu_microseconds.append(usage.cpu_seconds / keys * 1e6)
         self.megabytes.append(max(usage.peak_megabytes, 1))
 
