@@ -48,13 +48,6 @@ def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config)
         yield made
 
 
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    found = stack.access()
-    stack.wait_healthy(found, 30)
-    return found
-
-
 def test_a_mover_killed_at_any_instant_is_continued_to_a_whole_cluster(access: Access, pytestconfig: pytest.Config) -> None:
     kills = KILLS_IN_FULL if pytestconfig.getoption("--full") else KILLS
     dice = random.Random(SEED)  # noqa: S311

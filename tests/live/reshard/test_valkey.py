@@ -20,13 +20,6 @@ def stack(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config)
         yield made
 
 
-@pytest.fixture(scope="module")
-def access(stack: Stack) -> Access:
-    found = stack.access()
-    stack.wait_healthy(found, 30)
-    return found
-
-
 def test_a_switchover_only_delays_a_move(access: Access, stack: Stack) -> None:
     on_redis.test_a_switchover_in_the_middle_of_a_move_only_delays_it(access, stack)
 
