@@ -1,6 +1,7 @@
 """Options, markers and hooks shared by all tests."""
 
 import errno
+import inspect
 import os
 import signal
 import socket
@@ -54,19 +55,24 @@ def is_live(item: pytest.Item) -> bool:
     return any(folder in item.path.parents for folder in LIVE)
 
 
+def applies(item: pytest.Item) -> bool:
+    """Whether the parameters of a test fulfil its `only_with` conditions."""
+    conditions = [mark.args[0] for mark in item.iter_markers("only_with")]
+    return all(holds(*(item.callspec.params[name] for name in inspect.signature(holds).parameters)) for holds in conditions)
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Mark live tests, and leave out what belongs to the full run unless that was asked for."""
+    """Mark live tests, and leave out what does not apply or belongs to the full run, unless that was asked for."""
     for item in items:
         if is_live(item):
             item.add_marker(pytest.mark.live)
         if TESTS / "drills" in item.path.parents:  # every drill judges times
             item.add_marker(pytest.mark.timed)
-    if config.getoption("--full"):
-        return
-    full_only = [item for item in items if item.get_closest_marker("full") is not None]
-    config.hook.pytest_deselected(items=full_only)
-    items[:] = [item for item in items if item not in set(full_only)]
+    is_full = config.getoption("--full")
+    kept = {item for item in items if applies(item) and (is_full or item.get_closest_marker("full") is None)}
+    config.hook.pytest_deselected(items=[item for item in items if item not in kept])
+    items[:] = [item for item in items if item in kept]
 
 
 @pytest.fixture(scope="session")
