@@ -229,11 +229,9 @@ def is_primary(access: Access, name: str) -> bool:
     return observe(access).of(name).is_primary
 
 
-@pytest.mark.full
+@pytest.mark.only_with(lambda spec: spec["topology"] == "cluster")
 def test_slots_that_moved_are_followed_and_seconds_with_an_open_slot_are_refused(stack: Stack) -> None:
     access = stack.access()
-    if access.inventory.topology != "cluster":
-        pytest.skip("only a cluster has slots")
     wait_archived(stack, servers_second(access))
     before, early = moment_of(access, "home")
     stack.script("reshard", "--weights", "1=0.2").ok()
@@ -290,6 +288,7 @@ def test_what_is_written_after_a_restore_by_files_comes_back_with_them_and_not_w
     forget = "rm -f /archive/agent/*/*/appendonly.aof.1.*"  # as an hour later
     assert stack.container("backup-agent").exec_run(["sh", "-c", forget]).exit_code == 0
     stack.script("restore", "--from", "latest", "--replace").ok()
+    wait_archived(stack, servers_second(access))  # seconds of a restart are refused
     second, after = moment_of(access, "after")
     wait_archived(stack, second)
     flush(access)
