@@ -1,6 +1,7 @@
 """`backup create` and `restore` as users run them, next to BGSAVE, restic and the time that a server takes to load.
 
-Rows named "floor" measure what no implementation with the same guarantees can leave out.
+Rows named "floor" measure what no implementation with the same guarantees can leave out. Those of a backup run on one CPU, as its
+job does for the sake of the clients.
 """
 
 import json
@@ -10,7 +11,7 @@ import subprocess
 import sys
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cache
@@ -78,14 +79,26 @@ class Measured:
             raise CheckFailed(f"`{' '.join(command)}` ended with {run.returncode}: {said[-2000:]}")
         return Run(json.loads(output), reached)
 
-    def timed(self, script: str, then: str = "true") -> float:
+    def timed(self, script: str, then: str = "true", one_cpu: bool = False) -> float:
         """Seconds of a shell script, without its container's start. It has the repository, the replica's /data and /out."""
         name = self.stack.name
         volumes = (f"{name}-peer:/out", f"{home_volume(name)}:{HOME}", f"{repository_volume(name)}:{LOCAL}")
         mounts = [word for volume in (*volumes, f"{self.replica.volume}:/data:ro") for word in ("--volume", volume)]
-        timing = f"began=$(date +%s%N); ({script}) >/dev/null; echo $(($(date +%s%N) - began)); ({then}) >&2; rm -rf /out/*"
-        command = ["docker", "run", "--rm", "--user", "0:0", "--network", "none", *mounts, CLIENT_IMAGE, "sh", "-ec", timing]
-        return int(subprocess.run(command, check=True, capture_output=True, text=True).stdout) / 1e9
+        options = [*mounts, *(("--cpuset-cpus", "0") if one_cpu else ())]
+        return _timed(CLIENT_IMAGE, options, script, then=f"{then}; rm -rf /out/*")
+
+    def native_digest_seconds(self) -> float:
+        """How long DEBUG DIGEST takes on a plain server that has loaded the replica's snapshot."""
+        start = "redis-server --dir /data --save '' --enable-debug-command local --daemonize yes"
+        loaded = f"timeout {LONGEST_SECONDS} sh -c 'until redis-cli ping | grep -q PONG; do sleep 0.1; done'"
+        image, digest = self.stack.access.inventory.engine.image, "redis-cli -e debug digest"
+        return _timed(image, ["--volume", f"{self.replica.volume}:/data:ro"], digest, first=f"{start}; {loaded}")
+
+
+def _timed(image: str, options: Sequence[str], script: str, first: str = "true", then: str = "true") -> float:
+    timing = f"({first}) >&2; began=$(date +%s%N); ({script}) >/dev/null; echo $(($(date +%s%N) - began)); ({then}) >&2"
+    command = ["docker", "run", "--rm", "--user", "0:0", "--network", "none", "--entrypoint", "sh", *options, image]
+    return int(subprocess.run([*command, "-ec", timing], check=True, capture_output=True, text=True).stdout) / 1e9
 
 
 @contextmanager
@@ -153,6 +166,7 @@ def compare_backup(rounds: int, scale: float) -> list[Comparison]:
     return [
         Comparison("`backup create`, verified, next to a restore until loaded", "s", seconds(usages["backup"]), loaded, 2.5),
         Comparison("floor: restic stores and fetches, a server loads; no digest", "s", figures["backup floor"], loaded),
+        Comparison("the same with the server's own DEBUG DIGEST", "s", figures["backup by hand"], loaded),
         Comparison("`backup create` until stored, next to BGSAVE and a copy", "MB/s", stored, copied, 0.5, more_is_better=True),
         Comparison("floor: restic stores a file", "MB/s", rate("restic backup"), copied),
         *resources("`backup create`, next to BGSAVE alone", usages["backup"], usages["save"]),
@@ -198,7 +212,8 @@ def _save_with_plain_tools(stack: Measured, figures: dict[str, list[float]], usa
     copied = stack.timed("cp /data/dump.rdb /out/copy && sync /out/copy", then=empty.format("redis-topologies"))
     figures["save and copy"].append(save.seconds + copied)
     store = f"{RESTIC} backup --host plain --compression off /data/dump.rdb"
-    figures["restic backup"].append(stack.timed(store, then=empty.format("plain")))
+    figures["restic backup"].append(stack.timed(store, then=empty.format("plain"), one_cpu=True))
+    figures["native digest"].append(stack.native_digest_seconds())
 
 
 def _save(stack: Measured) -> None:
@@ -221,8 +236,10 @@ def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usage
     figures["megabytes"].append(shard["bytes"] / 1e6)
     figures["stored"].append(backup.until_seconds)
     _settle(access)
+    fetch = f"{RESTIC} restore --no-lock {shard['snapshot']} --target /out"
     with measured(usages["restic restore"]):
-        fetched = stack.timed(f"{RESTIC} restore --no-lock {shard['snapshot']} --target /out")
+        fetched = stack.timed(fetch)
+    fetched_on_one_cpu = stack.timed(fetch, one_cpu=True)
     listed = stack.timed(f"{RESTIC} snapshots --no-lock")
     _settle(access)
     with measured(usages["restore"]):
@@ -233,7 +250,8 @@ def _back_up_and_restore(stack: Measured, figures: dict[str, list[float]], usage
     figures["loaded within"].append(steps["loaded"])
     figures["restic and loading"].append(fetched + loaded)
     figures["restore floor"].append(listed + fetched + _restart_seconds(stack) + loaded)
-    figures["backup floor"].append(figures["restic backup"][-1] + fetched + loaded)
+    figures["backup floor"].append(figures["restic backup"][-1] + fetched_on_one_cpu + loaded)
+    figures["backup by hand"].append(figures["backup floor"][-1] + figures["native digest"][-1])
 
 
 def _write(access: Access) -> None:

@@ -75,7 +75,7 @@ class Rounds:
     fetching: list[float] = field(default_factory=list)
 
     def comparisons(self, kind: str, keys: int) -> list[Comparison]:
-        name, clients = f"migrating {kind} values", f"p99 of the source's clients, {kind} values, next to that"
+        name, clients = f"migrating {kind} values", f"p99 of the source's clients, {kind} values"
         ours, peer, floor = (
             tuple(keys / taken for taken in side) for side in (seconds(self.ours), seconds(self.peer), self.copy_seconds)
         )
@@ -83,8 +83,8 @@ class Rounds:
             Comparison(name, "keys/s", ours, peer, TIMES_AS_FAST, more_is_better=True),
             Comparison(f"{name}: floor, the copy without any comparison", "keys/s", floor, peer, more_is_better=True),
             *resources(name, self.ours, self.peer),
-            Comparison(f"{clients} before", "ms", tuple(self.migrating), tuple(self.quiet), P99_FACTOR),
-            Comparison(f"{clients} during redis-cli --rdb", "ms", tuple(self.migrating), tuple(self.fetching)),
+            Comparison(f"{clients}, next to that before", "ms", tuple(self.migrating), tuple(self.quiet), P99_FACTOR),
+            Comparison(f"{clients}: floor, during redis-cli --rdb", "ms", tuple(self.fetching), tuple(self.quiet)),
         ]
 
 

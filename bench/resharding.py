@@ -12,7 +12,7 @@ from typing import Any
 
 from redis.crc import key_slot
 
-from bench.client_latency import observed, with_p99
+from bench.client_latency import with_p99
 from bench.comparison import Comparison
 from bench.usage import measured
 from topologies.errors import CheckFailed
@@ -70,17 +70,20 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
 def _compare_on(engine: str, rounds: int, scale: float) -> list[Comparison]:
     peer = Side(_redis_cli, PEER_SLOTS)
     floors: list[float] = []
+    empty_p99s: list[float] = []
     ours = Side(partial(_toolkit, floors), len(SLOTS))
     with throwaway_stack(_spec(engine, scale), "bench", "reshard") as stack:
         access = stack.access
         home = dict(_slots(access).owners)
-        stall = _longest_wait_without_keys(access)
-        _bring_back(access, home)
+        for _ in range(rounds):
+            with with_p99(access, empty_p99s):
+                move_slots(access)
+            _bring_back(access, home)
         fill(access, keys=round(KEYS * scale))
         for side in (peer, ours) * rounds:
             _bring_back(access, home)
             side.measure(access)
-    return _rows(engine, ours, peer, floors, stall)
+    return _rows(engine, ours, peer, floors, empty_p99s)
 
 
 def _spec(engine: str, scale: float) -> dict[str, Any]:
@@ -89,14 +92,15 @@ def _spec(engine: str, scale: float) -> dict[str, Any]:
     return {**SPEC, "engine": {"name": name, "version": version}, "memory": memory}
 
 
-def _rows(engine: str, ours: Side, peer: Side, floors: list[float], stall_ms: float) -> list[Comparison]:
+def _rows(engine: str, ours: Side, peer: Side, floors: list[float], empty_p99s: list[float]) -> list[Comparison]:
+    """`empty_p99s` is what a change of owner alone costs clients: every node writes its cluster file and waits for the disk."""
     way, speed, p99 = ("atomically", 10, None) if ENGINES[engine] else ("key by key", 4, 1.5)
     name = f"moving slots {way} on {engine}"
     return [
         Comparison(f"{name}, next to redis-cli", "keys/s", tuple(ours.speeds), tuple(peer.speeds), speed, more_is_better=True),
         Comparison(f"{name}: p99 of clients", "ms", tuple(ours.p99s), tuple(peer.p99s), p99),
         Comparison(f"{name}: floor, the servers' copying alone", "keys/s", tuple(floors), tuple(peer.speeds)),
-        Comparison(f"{name}: floor, longest wait while empty slots move", "ms", (stall_ms,)),
+        Comparison(f"{name}: floor, p99 while empty slots move", "ms", tuple(empty_p99s), tuple(peer.p99s)),
         Comparison(f"{name}: CPU time", "µs/key", tuple(ours.cpu_microseconds), tuple(peer.cpu_microseconds)),
         Comparison(f"{name}: peak memory", "MB", tuple(ours.megabytes)),
     ]
@@ -128,14 +132,6 @@ def move_slots(access: Access, watch: Watch = lambda _progress: None) -> float:
 
 def _bring_back(access: Access, home: Mapping[int, str]) -> None:
     carry_out(access, propose(access, placement=home), HURRIED, report=lambda _line: None)
-
-
-def _longest_wait_without_keys(access: Access) -> float:
-    """What a change of owner alone costs a client, in ms: every node writes its cluster file and waits for the disk."""
-    figures: dict[str, float] = {}
-    with observed(access, figures):
-        move_slots(access)
-    return figures["longest_ms"]
 
 
 @contextmanager
