@@ -17,7 +17,6 @@ from tests.drills.seeded import Setting
 from tests.live.harness import ROOT, Stack
 from tests.live.sandboxes import running_stack
 from tests.postgres import MISSING, Server
-from topologies.drills.definition import find
 from topologies.drills.judge.evaluate import WorkloadResult
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.report import journal as journals
@@ -157,12 +156,10 @@ class Applications(Playing):
         assert missing == set()
 
     @pytest.mark.full
-    @pytest.mark.parametrize("drill", ["hang-primary", "isolate-primary", "switchover", "rolling-restart", "reshard"])
+    @pytest.mark.parametrize("drill", ["hang-primary", "isolate-primary", "switchover", "rolling-restart"])
     def test_careful_uses_hold_within_what_the_policy_promises(
         self, stack: Stack, drill: str, tmp_path: Path, record_property: Any
     ) -> None:
-        if self.topology not in find(drill).topologies:
-            pytest.skip(f"{drill} is for {', '.join(find(drill).topologies)}")
         found = self.play(stack, drill, RECIPES, tmp_path, record_property)
         assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == []
 
@@ -215,6 +212,10 @@ class TestSentinel(Applications):
 @pytest.mark.full
 class TestCluster(Applications):
     topology = "cluster"
+
+    def test_careful_uses_hold_while_slots_move(self, stack: Stack, tmp_path: Path, record_property: Any) -> None:
+        found = self.play(stack, "reshard", RECIPES, tmp_path, record_property)
+        assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == []
 
     def test_a_workload_whose_keys_have_no_slot_in_common_is_refused_before_anything_is_touched(
         self, stack: Stack, tmp_path: Path

@@ -70,8 +70,6 @@ class DataLoss:
 
     @pytest.mark.full
     def test_careful_uses_hold_while_everything_is_lost_and_restored(self, stack: Stack, tmp_path: Path) -> None:
-        if self.remote:
-            pytest.skip("where a backup comes from makes no difference to applications")
         result = run_drill(stack, "lose-everything", tmp_path, "--workload", "all", seconds=1200)  # a busy machine: four tries
         found = {use.name: use for use, _ in worst_workload_results(journal_of(result, tmp_path).repetitions)}
         assert set(found) == set(RECIPES)
@@ -117,14 +115,20 @@ class TestCluster(DataLoss):
         result.ok()
 
 
+class OverRest:
+    remote = True
+    # Not collected: where a backup comes from makes no difference to applications.
+    test_careful_uses_hold_while_everything_is_lost_and_restored = None
+
+
 @pytest.mark.full
-class TestStandaloneOverRest(TestStandalone):
-    remote = True
+class TestStandaloneOverRest(OverRest, TestStandalone):
+    pass
 
 
-class TestSentinelOverRest(TestSentinel):
-    remote = True
+class TestSentinelOverRest(OverRest, TestSentinel):
+    pass
 
 
-class TestClusterOverRest(TestCluster):
-    remote = True
+class TestClusterOverRest(OverRest, TestCluster):
+    pass
