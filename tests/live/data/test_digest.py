@@ -19,6 +19,7 @@ from topologies.data.scratch_server import ScratchServer, scratch_server
 from topologies.data.server_digest import DigestReader
 from topologies.data.snapshot_digest import digest_scratch, digest_snapshot
 from topologies.errors import InvalidInput
+from topologies.spec.engine_versions import release
 
 pytestmark = pytest.mark.live
 
@@ -30,6 +31,8 @@ IMAGES = [
 ]
 SHARDS = 3
 BOUNDARIES = boundaries_from(NOW_MS)
+
+with_field_expiry = pytest.mark.only_with(lambda image: release(*image.rpartition(":")[2].split("-")).can("field_expiry"))
 
 
 @pytest.fixture(scope="module", params=IMAGES)
@@ -227,10 +230,9 @@ def test_streams_with_groups_are_covered_whole(one: ScratchServer) -> None:
     assert digest(one).all.total != expected
 
 
+@with_field_expiry
 def test_fields_that_expire_are_covered(one: ScratchServer) -> None:
     to = client(one)
-    if not to.execute_command("COMMAND LIST", "FILTERBY", "PATTERN", "hpexpireat"):
-        pytest.skip("this engine has no expiry of fields")
     data: dict[bytes, tuple[Value, int]] = {b"hash": (Hash({b"a": b"1", b"b": b"2"}), -1)}
     write(to, data)
     before = digest(one)
@@ -240,10 +242,9 @@ def test_fields_that_expire_are_covered(one: ScratchServer) -> None:
     assert digest(one).all.total == reference({b"hash": (Hash({b"a": b"1", b"b": b"2"}, {b"b": when}), -1)})
 
 
+@with_field_expiry
 def test_a_hash_is_the_same_before_and_after_fields_of_it_have_expired(one: ScratchServer) -> None:
     to = client(one)
-    if not to.execute_command("COMMAND LIST", "FILTERBY", "PATTERN", "hpexpireat"):
-        pytest.skip("this engine has no expiry of fields")
     many = {b"field %d" % number: b"x" * 10 for number in range(2000)}
     hashes: dict[bytes, tuple[Value, int]] = {
         b"small": (Hash({b"a": b"1", b"b": b"2", b"c": b"3"}), -1), b"large": (Hash(many), -1),
@@ -294,12 +295,11 @@ def test_a_hash_in_one_long_listpack_is_read(one: ScratchServer) -> None:
             to.config_set(name, value)
 
 
+@with_field_expiry
 def test_a_hash_whose_fields_keep_expiring_is_read_and_its_snapshot_has_the_same_digest(
     one: ScratchServer, image: str, tmp_path: Path
 ) -> None:
     to = client(one)
-    if not to.execute_command("COMMAND LIST", "FILTERBY", "PATTERN", "hpexpireat"):
-        pytest.skip("this engine has no expiry of fields")
     write(to, {b"hash": (Hash({b"field %d" % number: b"x" for number in range(20_000)}), -1)})
     for first in range(1000, 19_000, 1000):
         names = [f"field {number}" for number in range(first, first + 1000)]

@@ -41,10 +41,11 @@ REORDERED, FORGETFUL = -5, 13
 
 @pytest.fixture(scope="module", params=["redis-8.8", "valkey-9.1"])
 def servers(request, tmp_path_factory):
+    name, version = request.param.split("-")
     with ExitStack() as stack:
         image = stack.enter_context(image_with_module(request.param, tmp_path_factory.mktemp("image")))
         origin = stack.enter_context(plain_source(*APPEND_ONLY, "--loadmodule", MODULE, image=request.param, derived=image))
-        cluster = stack.enter_context(cluster_of(*request.param.split("-"), image))
+        cluster = stack.enter_context(cluster_of(name, version, image))
         source = as_source(origin)
         [server], nodes = stack.enter_context(connected(source)), stack.enter_context(connected(stack_as_source(cluster)))
         yield SimpleNamespace(origin=origin, source=source, server=server, cluster=cluster, nodes=nodes)
