@@ -8,6 +8,7 @@ A file behind a REST server (https://restic.readthedocs.io/en/stable/REST_backen
 
 import base64
 import json
+import ssl
 import sys
 import urllib.error
 import urllib.parse
@@ -17,6 +18,8 @@ from pathlib import Path
 from typing import Protocol
 
 SECRETS = Path("/backup/secrets.json")
+CA = Path("/backup/ca.pem")
+"""`backup.ca`, as the jobs of the stack leave it."""
 VERSION = "application/vnd.x.restic.rest.v2"
 ANSWER_SECONDS = 30.0
 
@@ -54,6 +57,9 @@ class Server:
         login = base64.b64encode(f"{user}:{secrets.get('RESTIC_REST_PASSWORD', '')}".encode()).decode()
         self._place = urllib.parse.urlunsplit(parts._replace(netloc=parts.netloc.rpartition("@")[2])).rstrip("/")
         self._headers = {"Accept": VERSION, **({"Authorization": f"Basic {login}"} if user else {})}
+        self._tls = ssl.create_default_context()
+        if CA.exists():
+            self._tls.load_verify_locations(CA)
 
     def sizes(self) -> dict[str, int]:
         return {one["name"]: one["size"] for one in json.loads(self._ask("GET", ""))}
@@ -77,7 +83,7 @@ class Server:
         request = urllib.request.Request(f"{self._place}/data/{name}", data=data, method=method, headers=self._headers)  # noqa: S310
         if data is not None:
             request.add_header("Content-Type", "application/octet-stream")
-        with urllib.request.urlopen(request, timeout=ANSWER_SECONDS) as answer:  # noqa: S310 - http or https, as restic takes it
+        with urllib.request.urlopen(request, timeout=ANSWER_SECONDS, context=self._tls) as answer:  # noqa: S310 - http or https
             found: bytes = answer.read()
         return found
 
