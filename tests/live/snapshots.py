@@ -11,27 +11,28 @@ from tests.live.harness import engine
 from topologies.data.scratch_server import ScratchServer
 
 HOUR_MS = 3_600_000
-NOW_MS = time.time_ns() // 1_000_000
+LATER_MS = time.time_ns() // 1_000_000 + 48 * HOUR_MS
+"""Expiry times count from here, so that no key expires between the collection and a test, even in the full run."""
 LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 1 end)"
 
 SMALL: dict[bytes, tuple[Value, int]] = {
     b"string": (b"value", -1),
-    b"empty": (b"", NOW_MS + 2 * HOUR_MS),
+    b"empty": (b"", LATER_MS + 2 * HOUR_MS),
     b"number": (b"12345", -1),
     b"binary \x00\xff\r\n": (bytes(range(256)), -1),
     b"list": ([b"a", b"", b"a", b"17"], -1),
-    b"set": ({b"x", b"y", b"\xfe"}, NOW_MS + 48 * HOUR_MS),
+    b"set": ({b"x", b"y", b"\xfe"}, LATER_MS + 48 * HOUR_MS),
     b"numbers": ({b"1", b"2", b"300"}, -1),
     b"zset": ({b"one": 1.0, b"tenth": 0.1, b"much": float("inf"), b"little": -1e-300}, -1),
-    b"hash": (Hash({b"field": b"value", b"": b"\x00"}), NOW_MS + 400 * 24 * HOUR_MS),
+    b"hash": (Hash({b"field": b"value", b"": b"\x00"}), LATER_MS + 400 * 24 * HOUR_MS),
 }
 LARGE: dict[bytes, tuple[Value, int]] = {
     b"large string": (bytes(range(256)) * 2048 + b"end", -1),
-    b"exact string": (b"x" * (4 * 65536), NOW_MS + HOUR_MS),
+    b"exact string": (b"x" * (4 * 65536), LATER_MS + HOUR_MS),
     b"large list": ([b"element %d" % number for number in range(3000)], -1),
     b"large set": ({b"member %d" % number for number in range(3000)}, -1),
     b"large zset": ({b"member %d" % number: number / 7 for number in range(3000)}, -1),
-    b"large hash": (Hash({b"field %d" % number: b"v" * (number % 50) for number in range(3000)}), NOW_MS + 3 * HOUR_MS),
+    b"large hash": (Hash({b"field %d" % number: b"v" * (number % 50) for number in range(3000)}), LATER_MS + 3 * HOUR_MS),
     b"wide hash": (Hash({b"a": b"x" * 200_000, b"b": b"y"}), -1),
 }
 DATA = SMALL | LARGE

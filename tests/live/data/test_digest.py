@@ -12,7 +12,7 @@ from redis.exceptions import ResponseError
 
 from tests.digest_reference import CHUNK, Hash, Stream, Value, reference
 from tests.live.harness import engine, fresh_name
-from tests.live.snapshots import DATA, HOUR_MS, LARGE, LIBRARY, NOW_MS, SMALL, client, fetch, write, write_stream
+from tests.live.snapshots import DATA, HOUR_MS, LARGE, LATER_MS, LIBRARY, SMALL, client, fetch, write, write_stream
 from topologies.data.digest import Digest, boundaries_from, compare
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import ScratchServer, scratch_server
@@ -30,7 +30,7 @@ IMAGES = [
     pytest.param("redis-topologies/node:valkey-9.1", marks=pytest.mark.full),
 ]
 SHARDS = 3
-BOUNDARIES = boundaries_from(NOW_MS)
+BOUNDARIES = boundaries_from(LATER_MS)
 
 with_field_expiry = pytest.mark.only_with(lambda image: release(*image.rpartition(":")[2].split("-")).can("field_expiry"))
 
@@ -76,7 +76,7 @@ def test_a_server_computes_what_the_definition_says(one: ScratchServer) -> None:
     assert found.changes == found.opaque == 0
 
 
-@pytest.mark.parametrize("expiry_ms", [-1, NOW_MS + 2 * HOUR_MS], ids=["lasting", "expiring"])
+@pytest.mark.parametrize("expiry_ms", [-1, LATER_MS + 2 * HOUR_MS], ids=["lasting", "expiring"])
 def test_strings_around_the_size_of_a_chunk_are_hashed_as_the_definition_says(one: ScratchServer, expiry_ms: int) -> None:
     sizes = (0, 1, CHUNK - 1, CHUNK, CHUNK + 1, *range(2, 1000))
     data = {b"\r\n\xff %d" % size: (b"\xfe" * size, expiry_ms if size % 3 else -1) for size in sizes}
@@ -186,9 +186,9 @@ def test_a_missing_key_and_a_changed_expiry_are_seen(one: ScratchServer) -> None
     to = client(one)
     write(to, SMALL)
     before = digest(one)
-    to.pexpireat(b"empty", NOW_MS + 2 * HOUR_MS + 1)
+    to.pexpireat(b"empty", LATER_MS + 2 * HOUR_MS + 1)
     assert not compare(before, digest(one)).equal
-    to.pexpireat(b"empty", NOW_MS + 2 * HOUR_MS)
+    to.pexpireat(b"empty", LATER_MS + 2 * HOUR_MS)
     assert compare(before, digest(one)).equal
     to.delete(b"string")
     assert "keys without expiry: 6 and 5" in compare(before, digest(one)).differences
@@ -237,7 +237,7 @@ def test_fields_that_expire_are_covered(one: ScratchServer) -> None:
     write(to, data)
     before = digest(one)
     assert before.all.total == reference(data)
-    when = NOW_MS + 5 * HOUR_MS
+    when = LATER_MS + 5 * HOUR_MS
     to.execute_command("HPEXPIREAT", "hash", when, "FIELDS", 1, "b")
     assert digest(one).all.total == reference({b"hash": (Hash({b"a": b"1", b"b": b"2"}, {b"b": when}), -1)})
 
@@ -249,10 +249,10 @@ def test_a_hash_is_the_same_before_and_after_fields_of_it_have_expired(one: Scra
     hashes: dict[bytes, tuple[Value, int]] = {
         b"small": (Hash({b"a": b"1", b"b": b"2", b"c": b"3"}), -1), b"large": (Hash(many), -1),
         b"short": (Hash({b"a": b"1"}), -1),
-        b"key": (Hash({b"a": b"1", b"b": b"2"}), NOW_MS + 5 * HOUR_MS),
+        b"key": (Hash({b"a": b"1", b"b": b"2"}), LATER_MS + 5 * HOUR_MS),
     }  # fmt: skip
     write(to, hashes)
-    soon, late = NOW_MS + 20 * HOUR_MS, NOW_MS + 50 * HOUR_MS
+    soon, late = LATER_MS + 20 * HOUR_MS, LATER_MS + 50 * HOUR_MS
     expiring = {
         b"small": {b"a": soon, b"b": late},
         b"large": dict.fromkeys(list(many)[:700], soon),

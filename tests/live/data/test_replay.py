@@ -12,7 +12,7 @@ import pytest
 
 from tests.live.harness import Stack, engine, fresh_name
 from tests.live.sandboxes import running_stack
-from tests.live.snapshots import DATA, LIBRARY, NOW_MS, client, fetch, write, write_stream
+from tests.live.snapshots import DATA, LATER_MS, LIBRARY, client, fetch, write, write_stream
 from tests.waiting import wait_until
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.data.copy import stream
@@ -28,7 +28,7 @@ from topologies.stack.inventory import Access
 pytestmark = pytest.mark.live
 
 IMAGE = "redis-topologies/node:redis-8.0"
-BOUNDARIES = boundaries_from(NOW_MS)
+BOUNDARIES = boundaries_from(LATER_MS)
 SHARDS = 3
 KEYS = 20_000
 SMALL_BACKLOG = {"backlog": "8mb", "replica_buffer": "16mb"}
