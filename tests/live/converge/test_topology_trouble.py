@@ -44,6 +44,7 @@ KEYS = 20_000
 SEED = 5
 ORPHAN_SECONDS = 10
 WRITERS = 2
+CLOSED_PORT = 9
 UP_SECONDS = 900
 PATIENCE_SECONDS = 90
 JOURNAL_SECONDS = 180
@@ -266,10 +267,10 @@ def test_a_primary_without_a_synced_successor_leaves_only_when_that_is_accepted(
     access = stack.access()
     ledger = fill(access, "before", 2000)
     stack.script("switchover", "--to", "node-2").ok()
-    primary = Link(access, access.inventory.node("node-2"))
-    primary.ask("ACL", "SETUSER", "replication", "off")
-    primary.ask("CLIENT", "KILL", "TYPE", "replica")
-    primary.close()
+    # Not a refused login: `up` would repair that before the handover.
+    replica = Link(access, access.inventory.node("node-1"))
+    replica.ask("REPLICAOF", access.inventory.node("node-2").address, CLOSED_PORT)
+    replica.close()
     stack.write_spec({"topology": "standalone", **SMALL})
     told = "node-2 is primary and would leave without a synced successor: node-1 has no connection to it"
     stack.preview().failed().says(told, f"redis-topologies up --stack {stack.name} --set change.accept_loss=true")
