@@ -119,7 +119,7 @@ def test_a_prune_killed_at_any_instant_lets_the_next_backup_through(
         print(f"{'script' if number % 2 else 'job'} killed after {share * whole:.2f} of {whole:.2f} s, left {left} locks")
         told = stack.script("backup", ("create", "prune", "check")[number % 3])
         assert told.code in (ExitCode.OK, ExitCode.MISSED), told.told()  # a check asks for more than this
-        assert ("of a job that was killed" in told.text) == bool(left), told.told()
+        assert ("of a killed job" in told.text) == bool(left), told.told()
         assert locks(stack, server) == []
         stack.script("backup", "verify").ok()
     assert lost(access, ledger) == []
