@@ -57,8 +57,7 @@ def stack(bucket: str, request: pytest.FixtureRequest, tmp_path_factory: pytest.
 def test_backups_in_a_bucket_are_made_verified_checked_pruned_and_restored(stack: Stack) -> None:
     access = stack.access()
     fill(access, "kept", 2000)
-    stack.script("backup", "create").failed(69)  # without keys
-    for name, value in LOGIN.items():
+    for name, value in LOGIN.items():  # first: without keys, restic asks the metadata service of the machine's cloud
         stack.script("backup", "secret", name, text=value).ok()
     made(stack)
     ledger = fill(access, "more", 2000)
