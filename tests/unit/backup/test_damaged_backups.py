@@ -158,6 +158,31 @@ def test_what_a_run_has_left_that_did_not_end_well_is_given_back_by_a_prune_that
     assert disk.asked == [("prune",)]
 
 
+def test_an_interrupted_prune_is_finished_by_the_next(session: JobContext, disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    def forget_and_die(_: object) -> None:
+        del disk.tags["m-20260101"], disk.tags["s-20260101"]
+        raise KeyboardInterrupt
+
+    disk.backup("20260101")
+    disk.backup("20260102")
+    session.home.note(begun=False)
+    monkeypatch.setattr(session.repository, "forget", forget_and_die)
+    with pytest.raises(KeyboardInterrupt):
+        prune(session, Prune(dry_run=False))
+    assert [one.id for one in prune(session, Prune(dry_run=False))] == ["20260102"]
+    assert disk.asked == [("prune",)]
+
+
+def test_a_prune_that_ended_well_is_not_repeated(session: JobContext, disk: Disk) -> None:
+    disk.backup("20260101")
+    disk.backup("20260102")
+    session.home.note(begun=False)
+    prune(session, Prune(dry_run=False))
+    del disk.tags["m-20260101"], disk.tags["s-20260101"]
+    prune(session, Prune(dry_run=False))
+    assert disk.asked.count(("prune",)) == 1
+
+
 def test_restic_is_told_to_keep_no_copies_where_damage_is_looked_for() -> None:
     kept = Repository("/repository", Path("/backup/password"), Path("/backup/cache"))
     assert "--no-cache" not in kept._command(["dump"])

@@ -18,7 +18,7 @@ from topologies.errors import Busy, InvalidInput, ToolkitError
 from topologies.waiting import Wait
 
 BEGUN = "begun"
-"""Note: a run has begun and not ended well, so it may have left entries in the repository."""
+"""Note: a backup or a prune has begun and not ended well, so it may have left data in the repository."""
 IMPORTED = "imported"
 """Note: the password came from another machine, with an exported key."""
 PASSWORD = "password"  # noqa: S105 - a file's name

@@ -88,11 +88,19 @@ def prune(job: JobContext, request: protocol.Prune) -> list[PruneDecision]:
         decisions = decide_retention(known, job.settings.retention, job.zone, now, damaged, restored)
         removed = [one.entry for one in decisions if not one.keep]
         if not request.dry_run and (removed or job.home.status().get(BEGUN)):
-            remove_abandoned_locks(job)
-            for snapshots in entries_to_remove(removed):
-                job.repository.forget(snapshots)
-            job.repository.run("prune")
+            _remove(job, removed)
         return [PruneDecision(one.entry.id, one.entry.state, one.keep, list(one.reasons)) for one in decisions]
+
+
+def _remove(job: JobContext, removed: Sequence[BackupEntry]) -> None:
+    """Remove backups and free their space. A note has the next prune finish that, although it finds them gone."""
+    remove_abandoned_locks(job)
+    was_begun = job.home.status().get(BEGUN, True)
+    job.home.note(**{BEGUN: True})
+    for snapshots in entries_to_remove(removed):
+        job.repository.forget(snapshots)
+    job.repository.run("prune")
+    job.home.note(**{BEGUN: was_begun})
 
 
 def entries_to_remove(removed: Sequence[BackupEntry]) -> list[list[str]]:
