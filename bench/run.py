@@ -10,6 +10,7 @@ import compileall
 import json
 import os
 import platform
+import signal
 import time
 from collections.abc import Callable
 from dataclasses import asdict
@@ -73,6 +74,8 @@ def main(
         raise UsageError(f"there is no comparison {', '.join(sorted(unknown))}; use {', '.join(NAMES)}")
     for variable, value in ENGINES.items():
         os.environ.setdefault(variable, value)
+    # In the background, Ctrl-C is ignored. Pulumi's plugins would inherit that, and Pulumi would wait 5 s for their end.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     compileall.compile_dir(ROOT / "topologies", quiet=1)  # as pip does, and has done for the peers' libraries
     console = make_console()
     table = Table("measured", "ours: min / median / max", "peer", "ratio", "target")
