@@ -175,6 +175,7 @@ def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, rec
     await_alerts(receiver, "RedisPrimaryLoading")
     stack.script("status").failed(ExitCode.MISSED).says("still loading its data")
     stack.container(link.node.name).restart(timeout=0)
+    await_health(stack)  # the metrics, which the next test waits for, may be older than the restart
 
 
 def test_an_expired_certificate_hides_no_alert(stack: Stack, link: Link, receiver: WebServer) -> None:
