@@ -43,6 +43,8 @@ TO_STACK, FROM_STACK, MIRROR = "migration", "return of a migration", "mirror of 
 FOLDER, SETTINGS, RELAY = "relay", "server.conf", "relay.json"
 CA, OWN_CERTIFICATE = "ca.crt", "relay.pem"
 NUMBER = "redis-topologies.relay.number"
+PORTS = range(61000, 65536)
+"""Above the ports that Linux gives to outgoing connections."""
 LOOPBACK = "127.0.0.1"
 BACKLOG = "512mb"
 """Changes that it keeps for a migration that was interrupted. They take memory only as they come."""
@@ -432,9 +434,13 @@ def _quoted(text: str) -> str:
 
 
 def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind((LOOPBACK, 0))
-        return int(probe.getsockname()[1])
+    """A port that is free on all addresses. It is not left to the kernel: its choices also go to outgoing connections, and one
+    of them could take the port before the relay has started."""
+    for port in secrets.SystemRandom().sample(PORTS, len(PORTS)):
+        with socket.socket() as probe, suppress(OSError):
+            probe.bind(("", port))
+            return port
+    raise Unreachable(f"no port from {PORTS[0]} to {PORTS[-1]} is free for a relay")
 
 
 def _pack(files: Mapping[str, str]) -> bytes:
