@@ -5,15 +5,15 @@ Exit code 0 when all is as declared, 10 when the stack is degraded or down, 20 w
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from typing import Annotated, Any
 
 import typer
 from rich import box
-from rich.console import Group
+from rich.console import Console, ConsoleOptions, Group
 from rich.live import Live
 from rich.table import Table
 from rich.text import Text
@@ -36,6 +36,10 @@ from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}
+NUMBERS = ("shard", "lag", "memory", "keys")
+WRAPPED, WRAPPED_WIDTH = ("slots", "persistence"), len("10923-16383")
+LEFT_OUT_FIRST = ("persistence", "slots", "shard", "memory")
+COLUMN_GAP = 3
 
 
 def size(count: int | None) -> str:
@@ -50,31 +54,49 @@ def size(count: int | None) -> str:
     raise AssertionError
 
 
-def table(observation: Observation, inventory: Inventory) -> Table:
-    """The nodes for people; columns that say nothing about a topology are left out."""
-    clustered = inventory.topology == "cluster"
-    shown = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-    for name, right in (("node", False), ("role", False)):
-        shown.add_column(name, justify="right" if right else "left", no_wrap=True)
-    if clustered:
-        shown.add_column("shard", justify="right")
-        shown.add_column("slots")
-    for name in ("lag", "memory", "keys"):
-        shown.add_column(name, justify="right", no_wrap=True)
-    shown.add_column("persistence")
-    shown.add_column("health", no_wrap=True)
-    for row in summarize_nodes(observation, inventory):
-        role = row.role or f"({row.provisioned_role})"
-        preposition = "watches" if row.role == "sentinel" else "of"
-        cells = [row.node, f"{role} {preposition} {row.follows}" if row.follows else role]
-        if clustered:
-            cells += [str(row.shard or ""), f"{row.slots} ({row.slot_count})" if row.slots else ""]
-        memory = (
-            f"{size(row.used_memory_bytes)}/{size(row.maxmemory_bytes)}" if row.maxmemory_bytes else size(row.used_memory_bytes)
-        )
-        cells += [size(row.lag_bytes), memory, "" if row.keys is None else f"{row.keys:,}", row.persistence or ""]
-        shown.add_row(*cells, Text(row.health, style="green" if row.health == "ok" else "red"))
-    return shown
+@dataclass(frozen=True)
+class NodeTable:
+    """The nodes for people. A narrow terminal gets fewer columns, so that none is cut off."""
+
+    rows: list[dict[str, Text]]
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Table]:
+        columns = list(self.rows[0])
+        for name in LEFT_OUT_FIRST:
+            if name in columns and sum(map(self._width, columns)) > options.max_width:
+                columns.remove(name)
+        shown = Table(box=box.SIMPLE_HEAD, pad_edge=False)
+        for name in columns:
+            shown.add_column(name, justify="right" if name in NUMBERS else "left", no_wrap=name not in WRAPPED, overflow="fold")
+        for row in self.rows:
+            shown.add_row(*(row[name] for name in columns))
+        yield shown
+
+    def _width(self, column: str) -> int:
+        if column in WRAPPED:
+            return WRAPPED_WIDTH + COLUMN_GAP
+        return max(len(column), *(len(row[column]) for row in self.rows)) + COLUMN_GAP
+
+
+def table(observation: Observation, inventory: Inventory) -> NodeTable:
+    """One row for each node; columns that say nothing about a topology are left out."""
+    rows = []
+    for node in summarize_nodes(observation, inventory):
+        role = node.role or f"({node.provisioned_role})"
+        preposition = "watches" if node.role == "sentinel" else "of"
+        cells = {"node": node.node, "role": f"{role} {preposition} {node.follows}" if node.follows else role}
+        if inventory.topology == "cluster":
+            cells |= {"shard": str(node.shard or ""), "slots": f"{node.slots} ({node.slot_count})" if node.slots else ""}
+        used = size(node.used_memory_bytes)
+        cells |= {
+            "lag": size(node.lag_bytes),
+            "memory": f"{used}/{size(node.maxmemory_bytes)}" if node.maxmemory_bytes else used,
+            "keys": "" if node.keys is None else f"{node.keys:,}",
+            "persistence": node.persistence or "",
+        }
+        health = Text(node.health, style="green" if node.health == "ok" else "red")
+        rows.append({name: Text(cell) for name, cell in cells.items()} | {"health": health})
+    return NodeTable(rows)
 
 
 def _advice(problem: Problem, inventory: Inventory) -> str:
@@ -85,7 +107,7 @@ def view(observation: Observation, inventory: Inventory, judged: StackVerdict, h
     """Table, verdict with its reasons, warnings and hints."""
     engine = f"{inventory.engine.name} {inventory.engine.version}"
     moment = datetime.fromtimestamp(observation.at, UTC).astimezone().strftime("%H:%M:%S")
-    lines: list[Text | Table] = [
+    lines: list[Text | NodeTable] = [
         Text(f"{inventory.stack}: {inventory.topology}, {engine}, {moment}", style="bold"),
         table(observation, inventory),
         Text(judged.line if len(judged.reasons) < 2 else f"{judged.state}:", style=COLOURS[judged.state]),

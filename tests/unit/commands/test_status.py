@@ -33,10 +33,10 @@ SENTINEL = inventory_of("sentinel")
 REPLICATION = inventory_of("replication")
 
 
-def shown(inventory: Inventory, states: dict[str, NodeState]) -> str:
+def shown(inventory: Inventory, states: dict[str, NodeState], width: int = 140) -> str:
     seen = observed(inventory, states)
     out = io.StringIO()
-    console = Console(file=out, width=140)
+    console = Console(file=out, width=width)
     console.print(view(seen, inventory, verdict(seen, inventory), ("a hint",)))
     return out.getvalue()
 
@@ -44,6 +44,14 @@ def shown(inventory: Inventory, states: dict[str, NodeState]) -> str:
 def ended(inventory: Inventory, states: dict[str, NodeState]) -> ExitCode:
     seen = observed(inventory, states)
     return exit_code_of(seen, verdict(seen, inventory))
+
+
+@pytest.mark.parametrize("width", range(60, 125, 4))
+def test_a_narrow_terminal_gets_fewer_columns_and_none_is_cut_off(width):
+    text = shown(CLUSTER, formed(CLUSTER), width)
+    assert "…" not in text and "replica of node-3-1" in text and "health" in text
+    assert ("10922-16383" in text) == ("slots " in text.splitlines()[2])
+    assert ("persistence" in text) or width < 120
 
 
 def test_rows_show_the_live_role_not_the_provisioned_one() -> None:
