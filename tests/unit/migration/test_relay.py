@@ -1,5 +1,6 @@
-"""How long a relay waits for the data of its source."""
+"""How long a relay waits for the data of its source, and which port it gets."""
 
+import socket
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -9,6 +10,7 @@ from docker.models.containers import Container
 from topologies.errors import Unreachable
 from topologies.migration import relay
 from topologies.migration.relay import Relay
+from topologies.spec.checks.network import OUTGOING_PORTS
 
 
 class Clock:
@@ -55,3 +57,13 @@ def test_a_source_that_is_busy_is_not_silent(
     else:
         with pytest.raises(Unreachable, match="sent nothing"):
             one.await_copy(lambda *_: None)
+
+
+def test_a_relay_gets_a_free_port_that_linux_gives_to_no_outgoing_connection(monkeypatch):
+    port = relay._free_port()
+    assert port >= OUTGOING_PORTS.stop
+    monkeypatch.setattr(relay, "PORTS", range(port, port + 1))
+    with socket.socket() as taken:
+        taken.bind(("127.0.0.1", port))
+        with pytest.raises(Unreachable, match=f"no port from {port}"):
+            relay._free_port()
