@@ -12,7 +12,6 @@ from tests.live.programs import Program, remove_components
 NOBODY = {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o077}
 SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
 WITHOUT_TIME_LIMITS = """
-cluster: {node_timeout_seconds: 2}
 objectives: {unavailable: {crash: any}, lost: {crash: any}, others_unavailable: any, two_primaries: any, redundancy: any}
 """
 """Added to the tutorial's spec: other tests run at the same time."""
