@@ -1,8 +1,10 @@
 """What the lifecycle tests do to servers of their own stacks, and the proof that it happened."""
 
 import contextlib
+import io
 import os
 import signal
+import tarfile
 import time
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -13,6 +15,7 @@ from tests.waiting import wait_until
 from topologies.converge.silent_nodes import given_up
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observation import observe
+from topologies.plan.config_files import DATA
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import role
 from topologies.stack.inventory import Access, NodeEntry
@@ -58,6 +61,13 @@ def stop_together(stack: Stack, nodes: Iterable[str]) -> float:
     with ThreadPoolExecutor(len(containers)) as pool:
         list(pool.map(lambda container: container.stop(), containers))
     return time.monotonic() - began
+
+
+def stopped_as_primary(stack: Stack, node: str) -> bool:
+    """Whether a stopped node of a cluster is a primary, by its own nodes.conf."""
+    stream, _ = stack.container(node).get_archive(f"{DATA}/nodes.conf")
+    with tarfile.open(fileobj=io.BytesIO(b"".join(stream))) as archive:
+        return b"myself,master" in archive.extractfile("nodes.conf").read()
 
 
 def kill_servers(stack: Stack, nodes: Iterable[NodeEntry]) -> float:

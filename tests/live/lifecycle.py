@@ -10,9 +10,10 @@ from typing import Any, ClassVar
 import pytest
 
 from tests.conftest import FIGURE
-from tests.live.faults import kill_servers, roles, stop_together, switch, wait_until_failed
+from tests.live.faults import kill_servers, roles, stop_together, stopped_as_primary, switch, wait_until_failed
 from tests.live.harness import ROOT, Stack, run_infra, throw_away_stack
 from tests.live.ledger import SURVIVES_KILL, Load, fill, lost, wait_until_durable
+from tests.waiting import wait_until
 from topologies.drills.judge.objectives import policy_of
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Link
@@ -151,13 +152,12 @@ class Lifecycle:
     ) -> None:
         """As when the machine shuts down: nobody waits for a successor that is stopping too, and nobody has to be killed."""
         nodes = [node.name for node in access.inventory.nodes]
-        last = (
-            [name for name, role in roles(access).items() if role == "primary"][-1] if self.topology == "cluster" else nodes[-1]
-        )
         with Load(access, "stopped") as load:
             load.wait_for(500)
             took = stop_together(stack, nodes)
             codes = {name: stack.container(name).attrs["State"]["ExitCode"] for name in nodes}
+            # Docker's signals arrive one by one, so a primary may have handed over to a replica that had none yet.
+            last = [name for name in nodes if self.topology != "cluster" or stopped_as_primary(stack, name)][-1]
             for name in nodes:
                 if name != last:
                     stack.container(name).start()
@@ -168,8 +168,12 @@ class Lifecycle:
             stack.wait_healthy(access, RECOVERY_SECONDS)
             load.wait_for(len(load.ledger.acknowledged) + 200)
         if self.topology == "cluster":
-            waited = b"min-replicas-to-write is" in stack.container(last).logs(since=started)
-            assert waited, f"{last} took writes while others could elect its replica"
+
+            def unreported() -> str:  # if its replica was elected, the stack is healthy before this node has said so
+                log = stack.container(last).logs(since=started).decode(errors="replace")
+                return "" if "min-replicas-to-write is" in log else f"its log is {log!r}"
+
+            wait_until(f"{last} to report that it held writes back", unreported, RECOVERY_SECONDS)
         assert not any(codes.values()), f"exit codes {codes}"
         assert took <= STOP_SECONDS, f"stopping {len(nodes)} nodes at once took {took:.1f} s"
         ledger = load.ledger
