@@ -114,6 +114,7 @@ class _Run:
         self._raised_epochs: set[str] = set()
         self._unmarked: dict[int, str] = {}
         self._followed_before: dict[str, str] = {}
+        self._migrating: Sequence[Move] = ()
 
     def observe(self) -> ClusterSlots:
         """The cluster now; remembers whom replicas followed, to find the successor of a primary that dies.
@@ -148,6 +149,7 @@ class _Run:
             remaining = [slot for move in (*half_moved, *moves) for slot in move.slots]
             sizes = sizes or slot_sizes(self._access, cluster, remaining)
             progress = progress or Progress(len(remaining), total((*half_moved, *moves), sizes))
+            self._count_migrated(sizes, progress, set(remaining))
             progress.total_slots = progress.slots + len(remaining)
             if not remaining:
                 self._finish(cluster, entry)
@@ -339,9 +341,16 @@ class _Run:
         self, cluster: ClusterSlots, method: Method, moves: Sequence[Move], sizes: Mapping[int, Size], progress: Progress
     ) -> None:
         for batch in atomic_migration.batches(method, moves):
+            self._migrating = batch
             atomic_migration.migrate(self.fleet, method, cluster, batch, self._keep_lock)
-            size = total(batch, sizes)
-            progress.add(sum(len(move.slots) for move in batch), size.keys, size.bytes)
+            self._count_migrated(sizes, progress)
+
+    def _count_migrated(self, sizes: Mapping[int, Size], progress: Progress, remaining: Collection[int] = ()) -> None:
+        """Count the slots of the last atomic migration: the servers finish it also when its round was interrupted."""
+        arrived, self._migrating = _without(self._migrating, remaining), ()
+        if arrived:
+            size = total(arrived, sizes)
+            progress.add(sum(len(move.slots) for move in arrived), size.keys, size.bytes)
             self._watch(progress)
 
     def _keep_lock(self) -> None:

@@ -7,12 +7,13 @@ from typing import Any
 import pytest
 
 from tests.unit.cluster_views import formed, refresh, seen
-from topologies.errors import Busy
+from topologies.errors import Busy, Unreachable
 from topologies.reshard import move_slots as module
 from topologies.reshard.move_slots import _Run
 from topologies.reshard.slot_plan import Move
 from topologies.reshard.throttle import Limits
 from topologies.servers.replies import SLOT_COUNT
+from topologies.servers.slot_keys import Size
 from topologies.stack.inventory import Access, Credentials
 
 
@@ -60,3 +61,25 @@ def test_slots_that_somebody_else_moves_are_left_out() -> None:
     run._moved_by_others = {SLOT_COUNT - 1}
     placement = {SLOT_COUNT - 1: "node-1-1", SLOT_COUNT - 2: "node-1-1"}
     assert run._remaining(seen(formed()), placement) == ((), (Move("node-3-1", "node-1-1", (SLOT_COUNT - 2,)),))
+
+
+@pytest.mark.parametrize("first_arrivals", [0, 1, 2])
+def test_slots_count_once_when_the_servers_go_on_after_an_interruption(monkeypatch, first_arrivals):
+    cluster = formed()
+    arrivals = [first_arrivals, 2]
+
+    def migrate(*_):
+        count = arrivals.pop(0)
+        cluster.members["node-1-1"].slots = ((count, 5460),)
+        cluster.members["node-2-1"].slots = ((0, count - 1), (5461, 10921)) if count else ((5461, 10921),)
+        refresh(cluster)
+        if arrivals:
+            raise Unreachable("node-1-1 does not answer")
+
+    run = run_with(SimpleNamespace(half_moved=(), holder="test", start_at=lambda _: None))
+    monkeypatch.setattr(run, "_prepare", lambda _: (seen(cluster), "valkey"))
+    monkeypatch.setattr(module, "slot_sizes", lambda *_: {0: Size(10, 100), 1: Size(20, 200)})
+    monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
+    monkeypatch.setattr(module.time, "sleep", lambda _: None)
+    result = run.move(None, {0: "node-2-1", 1: "node-2-1"})
+    assert (result.slots, result.keys, result.bytes) == (2, 30, 300)
