@@ -4,20 +4,24 @@ Valkey 9 has CLUSTER MIGRATESLOTS, sent to the source; Redis 8.4 has CLUSTER MIG
 process dies, the servers finish what they have begun.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from topologies.errors import Undetermined, Unreachable
 from topologies.health.slots import ClusterSlots
 from topologies.reshard.method import Method
-from topologies.reshard.slot_plan import Move
+from topologies.reshard.slot_plan import NOTHING, Move
 from topologies.servers.node_connections import Command, Fleet, Refused
 from topologies.servers.replies import items, pairs, text
+from topologies.servers.slot_keys import Size
 from topologies.waiting import Wait
 
 POLL_SECONDS = 0.02
 QUIET_SECONDS = 120.0
 """How long to wait for a migration whose state does not change."""
+VALKEY_BATCH_KEYS = 100_000
+"""A source of Valkey answers nobody while it deletes what it has given away. With millions of keys it would be taken for dead."""
 SUCCEEDED = frozenset({"success", "completed"})
 ENDED = SUCCEEDED | {"failed", "cancelled", "canceled"}
 
@@ -31,10 +35,10 @@ class Migration:
     message: str
 
 
-def batches(method: Method, moves: Sequence[Move]) -> list[list[Move]]:
+def batches(method: Method, moves: Sequence[Move], sizes: Mapping[int, Size]) -> list[list[Move]]:
     """The moves in groups that can run at the same time. A node of Redis takes part in one migration at a time. Pure."""
     if method != "redis":
-        return [list(moves)]
+        return _small_batches(moves, sizes)
     groups: list[list[Move]] = []
     for move in moves:
         free = (group for group in groups if _nodes(group).isdisjoint(_nodes([move])))
@@ -42,6 +46,20 @@ def batches(method: Method, moves: Sequence[Move]) -> list[list[Move]]:
             groups.append(group := [])
         group.append(move)
     return groups
+
+
+def _small_batches(moves: Sequence[Move], sizes: Mapping[int, Size]) -> list[list[Move]]:
+    """In each, a source gives away at most VALKEY_BATCH_KEYS and one more slot."""
+    given: Counter[str] = Counter()
+    numbered: dict[int, list[Move]] = {}
+    for move in moves:
+        parts: dict[int, list[int]] = {}
+        for slot in move.slots:
+            parts.setdefault(given[move.source] // VALKEY_BATCH_KEYS, []).append(slot)
+            given[move.source] += sizes.get(slot, NOTHING).keys
+        for number, slots in parts.items():
+            numbered.setdefault(number, []).append(Move(move.source, move.target, tuple(slots)))
+    return [numbered[number] for number in sorted(numbered)]
 
 
 def _nodes(moves: Iterable[Move]) -> set[str]:

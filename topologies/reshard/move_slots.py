@@ -340,7 +340,7 @@ class _Run:
     def _move_whole_slots(
         self, cluster: ClusterSlots, method: Method, moves: Sequence[Move], sizes: Mapping[int, Size], progress: Progress
     ) -> None:
-        for batch in atomic_migration.batches(method, moves):
+        for batch in atomic_migration.batches(method, moves, sizes):
             self._migrating = batch
             atomic_migration.migrate(self.fleet, method, cluster, batch, self._keep_lock)
             self._count_migrated(sizes, progress)
