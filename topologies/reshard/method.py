@@ -1,10 +1,12 @@
 """How slots can move between the servers of a cluster."""
 
+from collections.abc import Iterable, Mapping
 from typing import Literal
 
 from topologies.errors import ToolkitError
 from topologies.health.slots import ClusterSlots
 from topologies.servers.node_connections import Command, Fleet, Refused
+from topologies.servers.slot_keys import Size
 
 Method = Literal["keys", "valkey", "redis"]
 """Key by key (MIGRATE), or whole slots by the migration of Valkey 9 or Redis 8.4."""
@@ -19,6 +21,8 @@ SENT_BY_VALKEY: tuple[Command, ...] = (
     ("EXEC",),
 )
 """What a source sends to a target when Valkey moves slots, one command of each kind."""
+VALKEY_SLOT_KEYS = 300_000
+"""The largest slot that Valkey moves whole. Its source answers nobody while it deletes the keys, which could cause a failover."""
 
 
 def choose_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
@@ -40,6 +44,12 @@ def choose_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
     if all(not isinstance(answer, ToolkitError) and _is_known(answer[1]) for answer in answers):
         return "redis"
     return "keys"
+
+
+def method_for(best: Method, slots: Iterable[int], sizes: Mapping[int, Size]) -> Method:
+    """`best`, or key by key when one of the slots is too large for it."""
+    is_too_large = any(sizes[slot].keys > VALKEY_SLOT_KEYS for slot in slots if slot in sizes)
+    return "keys" if best == "valkey" and is_too_large else best
 
 
 def _allows_valkey(modules: object, *dry_runs: object) -> bool:

@@ -19,7 +19,7 @@ from topologies.reshard import atomic_migration, large_keys
 from topologies.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch
 from topologies.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.reshard.key_mover import KeyMover, Progress
-from topologies.reshard.method import Method, choose_method
+from topologies.reshard.method import Method, choose_method, method_for
 from topologies.reshard.proposal import Proposal
 from topologies.reshard.slot_contents import find_large_keys, slot_sizes
 from topologies.reshard.slot_plan import Move, moves_to, total
@@ -158,7 +158,7 @@ class _Run:
             before = progress.slots
             try:
                 entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
-                if half_moved or method == "keys":
+                if half_moved or method_for(method, remaining, sizes) == "keys":
                     large = find_large_keys(self._access, cluster, remaining) if large is None else large
                     now = half_moved or _without(moves, {key.slot for key in large}) or moves
                     entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)

@@ -11,7 +11,7 @@ from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slo
 from topologies.reshard import large_keys
 from topologies.reshard.cost import Headroom, estimated_seconds, memory_problems
 from topologies.reshard.journal import Journal
-from topologies.reshard.method import Method, choose_method
+from topologies.reshard.method import Method, choose_method, method_for
 from topologies.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
 from topologies.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
 from topologies.servers.node_connections import Fleet
@@ -102,6 +102,7 @@ def propose(
         moves, goal = plan_moves(cluster.owners, shares, measure, sizes), _goal(shares, measure)
     moving = [slot for move in moves for slot in move.slots]
     sizes = sizes or slot_sizes(access, cluster, moving)
+    chosen = method_for(chosen, moving, sizes)
     large = find_large_keys(access, cluster, moving) if chosen == "keys" else ()
     memory = memory_headroom(cluster) | dict(joining or {})
     return Proposal(

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -77,6 +78,28 @@ def test_slots_move_with_the_keys_of_every_database(access: Access, method: Any)
     cluster = observed(access)
     require_all_slots(cluster)
     assert cluster.slots_of(source) == []
+    assert_nothing_lost(access)
+
+
+def test_valkey_gives_its_keys_away_in_steps(access, monkeypatch):
+    monkeypatch.setattr("topologies.reshard.atomic_migration.VALKEY_BATCH_KEYS", 100)
+    proposal, moved = propose(access, measure="keys"), [0]
+    result = carry_out(access, proposal, report=lambda _: None, watch=lambda progress: moved.append(progress.keys))
+    assert proposal.method == "valkey"
+    assert (result.slots, result.keys) == (proposal.slots, proposal.total.keys)
+    sources = {move.source for move in proposal.moves}
+    assert max(after - before for before, after in pairwise(moved)) < 110 * len(sources) < result.keys
+    assert_nothing_lost(access)
+
+
+def test_a_slot_that_is_too_large_for_one_step_moves_key_by_key(access, monkeypatch):
+    monkeypatch.setattr("topologies.reshard.method.VALKEY_SLOT_KEYS", 0)
+    slot = key_slot(b"0:0")
+    other = ONE if observed(access).owners[slot] == TWO else TWO
+    proposal = propose(access, placement={slot: other})
+    assert proposal.method == "keys"
+    carry_out(access, proposal, QUICK, report=lambda _: None)
+    assert observed(access).owners[slot] == other
     assert_nothing_lost(access)
 
 
