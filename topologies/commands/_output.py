@@ -11,6 +11,7 @@ from typing import Any
 
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.segment import Segment
+from rich.table import Table
 from rich.text import Text
 
 WIDTH_WITHOUT_TERMINAL = 120
@@ -21,12 +22,15 @@ _ASCII_FALLBACK = "topologies.ascii"
 
 
 class _Console(Console):
-    """A console that shows control characters as escapes, and leaves a broken pipe to `exit_code`."""
+    """A console that shows control characters as escapes, folds long words in tables, and leaves a broken pipe to `exit_code`."""
 
     def render_str(self, text: str, **options: Any) -> Text:
         return super().render_str(printable(text), **options)
 
     def render(self, renderable: RenderableType, options: ConsoleOptions | None = None) -> Iterable[Segment]:
+        for column in renderable.columns if isinstance(renderable, Table) else ():
+            if not column.no_wrap:
+                column.overflow = "fold"
         for segment in super().render(renderable, options):  # a `Text` does not pass through `render_str`
             yield segment if segment.control else segment._replace(text=printable(segment.text))
 

@@ -28,6 +28,7 @@ from rich import box
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TaskID, TextColumn, TransferSpeedColumn
 from rich.table import Table
+from rich.text import Text
 
 from topologies.backup.agent.schedule import rehearsal_due
 from topologies.backup.job import protocol
@@ -39,6 +40,7 @@ from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.commands._fitting_table import FittingTable
 from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
 from topologies.plural import plural
@@ -103,13 +105,10 @@ def list_command(context: typer.Context, stack: NameOption = None, as_json: Json
     if not rows:
         make_console().print("no backup yet")
         return
-    table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-    for name, justify in (("backup", "left"), ("state", "left"), ("shards", "right"), ("keys", "right"), ("size", "right"),
-                          ("skew", "right"), ("engine", "left"), ("verified", "left"), ("", "left")):  # fmt: skip
-        table.add_column(name, justify=justify)  # type: ignore[arg-type]
-    for row in rows:
-        table.add_row(*(str(cell) for cell in cells(row)))
-    make_console().print(table)
+    columns = ("backup", "state", "shards", "keys", "size", "skew", "engine", "verified", "")
+    shown = [dict(zip(columns, map(Text, cells(row)), strict=True)) for row in rows]
+    numbers, left_out_first = ("shards", "keys", "size", "skew"), ("skew", "shards", "engine", "size", "keys")
+    make_console().print(FittingTable(shown, numbers, wrapped=("engine", ""), left_out_first=left_out_first))
 
 
 def cells(row: BackupSummary) -> Iterator[str]:

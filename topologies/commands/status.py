@@ -5,21 +5,20 @@ Exit code 0 when all is as declared, 10 when the stack is degraded or down, 20 w
 
 import json
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import Annotated, Any
 
 import typer
-from rich import box
-from rich.console import Console, ConsoleOptions, Group
+from rich.console import Group
 from rich.live import Live
-from rich.table import Table
 from rich.text import Text
 
 from topologies.backup.agent.health import BackupHealth
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.commands._fitting_table import FittingTable
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
@@ -37,9 +36,8 @@ from topologies.stack.stack import Stack
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}
 NUMBERS = ("shard", "lag", "memory", "keys")
-WRAPPED, WRAPPED_WIDTH = ("slots", "persistence"), len("10923-16383")
+WRAPPED = ("slots", "persistence")
 LEFT_OUT_FIRST = ("persistence", "slots", "shard", "memory")
-COLUMN_GAP = 3
 
 
 def size(count: int | None) -> str:
@@ -54,31 +52,7 @@ def size(count: int | None) -> str:
     raise AssertionError
 
 
-@dataclass(frozen=True)
-class NodeTable:
-    """The nodes for people. A narrow terminal gets fewer columns, so that none is cut off."""
-
-    rows: list[dict[str, Text]]
-
-    def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Table]:
-        columns = list(self.rows[0])
-        for name in LEFT_OUT_FIRST:
-            if name in columns and sum(map(self._width, columns)) > options.max_width:
-                columns.remove(name)
-        shown = Table(box=box.SIMPLE_HEAD, pad_edge=False)
-        for name in columns:
-            shown.add_column(name, justify="right" if name in NUMBERS else "left", no_wrap=name not in WRAPPED, overflow="fold")
-        for row in self.rows:
-            shown.add_row(*(row[name] for name in columns))
-        yield shown
-
-    def _width(self, column: str) -> int:
-        if column in WRAPPED:
-            return WRAPPED_WIDTH + COLUMN_GAP
-        return max(len(column), *(len(row[column]) for row in self.rows)) + COLUMN_GAP
-
-
-def table(observation: Observation, inventory: Inventory) -> NodeTable:
+def table(observation: Observation, inventory: Inventory) -> FittingTable:
     """One row for each node; columns that say nothing about a topology are left out."""
     rows = []
     for node in summarize_nodes(observation, inventory):
@@ -96,7 +70,7 @@ def table(observation: Observation, inventory: Inventory) -> NodeTable:
         }
         health = Text(node.health, style="green" if node.health == "ok" else "red")
         rows.append({name: Text(cell) for name, cell in cells.items()} | {"health": health})
-    return NodeTable(rows)
+    return FittingTable(rows, NUMBERS, WRAPPED, LEFT_OUT_FIRST)
 
 
 def _advice(problem: Problem, inventory: Inventory) -> str:
@@ -107,7 +81,7 @@ def view(observation: Observation, inventory: Inventory, judged: StackVerdict, h
     """Table, verdict with its reasons, warnings and hints."""
     engine = f"{inventory.engine.name} {inventory.engine.version}"
     moment = datetime.fromtimestamp(observation.at, UTC).astimezone().strftime("%H:%M:%S")
-    lines: list[Text | NodeTable] = [
+    lines: list[Text | FittingTable] = [
         Text(f"{inventory.stack}: {inventory.topology}, {engine}, {moment}", style="bold"),
         table(observation, inventory),
         Text(judged.line if len(judged.reasons) < 2 else f"{judged.state}:", style=COLOURS[judged.state]),

@@ -9,6 +9,8 @@ import pytest
 from rich.table import Table
 from rich.text import Text
 
+from topologies.backup.job.protocol import BackupSummary
+from topologies.commands import backup
 from topologies.commands._command import make_console
 from topologies.paths import PROJECT_FOLDER
 
@@ -66,3 +68,19 @@ def test_the_scripts_of_the_nodes_do_not_depend_on_the_locale():
     scripts = json.loads(in_ascii_locale("-c", code).stdout)
     expected = {path.read_text(encoding="utf-8") for path in (PROJECT_FOLDER / "topologies" / "node").glob("*.sh")}
     assert set(scripts.values()) == expected
+
+
+def test_a_narrow_table_cuts_nothing_off(monkeypatch, capsys):
+    monkeypatch.setenv("COLUMNS", "20")
+    make_console().print(table_of("0123456789" * 4))
+    assert "".join(filter(str.isdigit, capsys.readouterr().out)) == "0123456789" * 4
+
+
+def test_the_name_of_a_backup_can_be_copied_from_a_terminal_of_80_columns(monkeypatch, capsys):
+    at = "2026-12-27T05:30:32+00:00"
+    row = BackupSummary("20261227T053032.788Z", "complete", at, at, None, None, 3, 300_005, 10**8, 0.23, False, "redis 8.0.2")
+    monkeypatch.setenv("COLUMNS", "80")
+    for name, result in {"stack_of": "shop", "backups_of": None, "run_job": [row]}.items():
+        monkeypatch.setattr(backup, name, lambda *_, result=result: result)
+    backup.list_command(None)
+    assert {row.id, "complete", "300,005"} <= set(capsys.readouterr().out.split())
