@@ -29,8 +29,8 @@ class TransferRates:
     slots: float
 
 
-KEY_BY_KEY = TransferRates(25_000, 60e6, 2_500)
-WHOLE_SLOTS = TransferRates(150_000, 150e6, 1e9)
+KEY_BY_KEY = TransferRates(20_000, 60e6, 2_500)
+WHOLE_SLOTS = TransferRates(85_000, 150e6, 1e9)
 
 
 def estimated_seconds(moves: Sequence[Move], sizes: Mapping[int, Size], method: Method) -> float:
