@@ -15,8 +15,9 @@ import pytest
 PASSED = Path(__file__).with_name("passed.json")
 ESTIMATE_SECONDS = 25.0
 PART_SECONDS = 20 * 60
+ROTATION_LIMIT_SECONDS = 10 * 60
 ROTATION_SECONDS = 6 * 60
-"""CI allows ten minutes; the rest is for a slower machine."""
+"""What a part of the rotation aims at; the rest of the limit is for a slower machine."""
 
 
 def add_options(group: pytest.OptionGroup) -> None:
@@ -41,6 +42,11 @@ def fewest_parts(seconds: Mapping[str, float], limit: float) -> int:
     return count
 
 
+def rotating(seconds: Mapping[str, float]) -> dict[str, float]:
+    """The groups that CI has time for. A longer one runs in `make test-full` only."""
+    return {group: length for group, length in seconds.items() if length <= ROTATION_LIMIT_SECONDS}
+
+
 def parse_part(text: str) -> tuple[int, int]:
     found = re.fullmatch(r"(\d+)/(\d+)", text)
     if not found or not 1 <= int(found[1]) <= int(found[2]):
@@ -54,8 +60,12 @@ def scope_of(test: str) -> str:
 
 
 def group_of(item: pytest.Item) -> str:
-    """Tests of a class or file share a stack and depend on their order, so they stay in one part unless marked `separate`."""
-    return item.nodeid if item.get_closest_marker("separate") else scope_of(item.nodeid)
+    """Tests of a class or file share a stack and depend on their order, so they stay in one part unless marked otherwise."""
+    if item.get_closest_marker("separate"):
+        return item.nodeid
+    if marker := item.get_closest_marker("stack_per"):
+        return f"{scope_of(item.nodeid)}[{item.callspec.indices[marker.args[0]]}]"
+    return scope_of(item.nodeid)
 
 
 def estimate(item: pytest.Item) -> float:
@@ -89,6 +99,8 @@ class Parts:
         seconds: dict[str, float] = defaultdict(float)
         for item in candidates:
             seconds[group_of(item)] += self._passed.get(item.nodeid, estimate(item))
+        if commit:
+            seconds = rotating(seconds)
         fewest = fewest_parts(seconds, ROTATION_SECONDS if commit else PART_SECONDS)
         number, count = (int(commit, 16) % fewest + 1, fewest) if commit else self._part
         chosen = split(seconds, count)[number - 1]

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.parts import fewest_parts, parse_part, scope_of, split, updated
+from tests.parts import fewest_parts, parse_part, rotating, scope_of, split, updated
 
 GROUPS = st.dictionaries(st.text(min_size=1), st.integers(1, 900), max_size=30)
 
@@ -19,6 +19,10 @@ def test_only_a_single_group_makes_a_part_too_long(seconds):
     parts = split(seconds, fewest_parts(seconds, 600))
     assert all(len(part) == 1 or sum(part.values()) <= 600 for part in parts)
     assert all(parts) or not seconds
+
+
+def test_a_group_of_more_than_ten_minutes_stays_out_of_the_rotation():
+    assert rotating({"short": 30, "just": 600, "long": 601}) == {"short": 30, "just": 600}
 
 
 @pytest.mark.parametrize("text", ["", "2", "0/8", "9/8", "2/0", "a/b"])

@@ -20,7 +20,7 @@ from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import text
 from topologies.stack.inventory import Access
 
-pytestmark = [pytest.mark.live, pytest.mark.full]
+pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.stack_per("spec")]
 
 FIELDS: dict[str, Any] = {
     "backup": {"point_in_time": True, "objectives": {"lag_seconds": 60}},

@@ -193,6 +193,7 @@ def test_a_repository_that_nobody_serves_is_named_within_a_minute_and_nothing_is
         stack.up().ok()
 
 
+@pytest.mark.separate(seconds=120)
 def test_a_repository_elsewhere_that_goes_away_is_back_with_all_backups_when_it_is(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
@@ -272,6 +273,7 @@ print(told["last_id"])
 """What stands in the notes when the clock has gone back by an hour."""
 
 
+@pytest.mark.separate(seconds=150)
 def test_after_the_clock_went_back_the_next_backup_comes_by_schedule_and_counts_as_the_newest(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> None:

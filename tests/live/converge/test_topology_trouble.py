@@ -38,7 +38,7 @@ from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import text
 from topologies.stack.inventory import Access
 
-pytestmark = [pytest.mark.live, pytest.mark.full]
+pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.separate(seconds=100)]
 
 KEYS = 20_000
 SEED = 5
