@@ -1,6 +1,7 @@
 """Fixtures: the stack's outputs, and each node.
 
 Files for other topologies are not collected. A test with a `node`, `data_node` or `sentinel` runs once for each of them.
+The name of a test is public: `verify --json` prints it as the name of the check.
 """
 
 import os
@@ -42,6 +43,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "only_if(lambda inventory): a check for some stacks only")
     if not config.getoption("--stack"):
         raise pytest.UsageError("these checks need a running stack; name it: pytest topologies/verify --stack cluster")
 
@@ -88,6 +90,11 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     if collection_path.name in OF_ALL_NODES and any(isinstance(one, Unreachable) for one in engines_of(config).values()):
         return True
     return None if applies.get(collection_path.name, True) else True
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    inventory = access_of(config).inventory
+    items[:] = [item for item in items if all(mark.args[0](inventory) for mark in item.iter_markers("only_if"))]
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

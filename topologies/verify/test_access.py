@@ -107,11 +107,14 @@ def test_a_wrong_password_is_refused(node: Subject, user: str) -> None:
         client.ping()
 
 
-def test_the_default_user_is_off_or_the_same_as_the_application_user(node: Subject) -> None:
+@pytest.mark.only_if(lambda inventory: inventory.has_password_only_login)
+def test_the_default_user_is_the_same_as_the_application_user(node: Subject) -> None:
+    assert pairs(node.ask("ACL", "GETUSER", "default")) == pairs(node.ask("ACL", "GETUSER", "app"))
+
+
+@pytest.mark.only_if(lambda inventory: not inventory.has_password_only_login)
+def test_nobody_can_log_in_as_the_default_user(node: Subject) -> None:
     user = pairs(node.ask("ACL", "GETUSER", "default"))
-    if node.access.inventory.has_password_only_login:
-        assert user == pairs(node.ask("ACL", "GETUSER", "app"))
-        return
     assert "off" in items(user["flags"])
     assert "nopass" not in items(user["flags"])
     assert not items(user["passwords"])

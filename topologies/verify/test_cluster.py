@@ -2,6 +2,7 @@
 
 from itertools import count
 
+import pytest
 from redis.crc import key_slot
 
 from topologies.health.cluster_problems import SPREAD
@@ -122,13 +123,27 @@ def key_served_by(node: ClusterNode, prefix: str) -> str:
     return next(name for name in names if any(first <= key_slot(name.encode()) <= last for first, last in node.slots))
 
 
-def test_a_wrong_node_sends_the_client_to_the_right_one_by_the_address_that_it_announces(
-    data_node: Subject, inventory: Inventory
-) -> None:
+def redirect(data_node: Subject) -> tuple[ClusterNode, str]:
+    """Another node that serves slots, and where this one sends a client that asks for a key of those."""
     own = data_node.ask("CLUSTER", "MYID")
     others = [node for node in view(data_node) if node.slots and node.node_id != own]
     assert others, "no other node serves slots"
     owner = others[0]
     refusal = data_node.refusal("GET", key_served_by(owner, "verify"), user="app")
-    assert refusal.rpartition(" ")[2] == f"{inventory.announced_name or owner.address}:{owner.port}"
+    return owner, refusal.rpartition(" ")[2]
+
+
+@pytest.mark.only_if(lambda inventory: not inventory.announced_name)
+def test_a_wrong_node_sends_the_client_to_the_right_one_by_its_address_in_the_network(
+    data_node: Subject, inventory: Inventory
+) -> None:
+    owner, target = redirect(data_node)
+    assert target == f"{owner.address}:{owner.port}"
+    assert inventory.at(owner.address)
+
+
+@pytest.mark.only_if(lambda inventory: inventory.announced_name)
+def test_a_wrong_node_sends_the_client_to_the_right_one_by_the_announced_name(data_node: Subject, inventory: Inventory) -> None:
+    owner, target = redirect(data_node)
+    assert target == f"{inventory.announced_name}:{owner.port}"
     assert inventory.at(owner.address)

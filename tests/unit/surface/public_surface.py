@@ -117,6 +117,8 @@ def _names() -> Iterator[str]:
     yield from (f"drill {name} on {topology}" for name, drill in catalogue().items() for topology in drill.topologies)
     yield from (f"workload {name}" for name in (*WORKLOADS, *GROUPS))
     yield from (f"alert {alert.name}" for alert in ALERTS)
+    for file in (PACKAGE / "verify").glob("test_*.py"):
+        yield from (f"check {name.replace('_', ' ')}" for name in re.findall(r"^def test_(\w+)", file.read_text(), re.MULTILINE))
 
 
 def _metrics() -> Iterator[str]:
