@@ -107,12 +107,12 @@ def test_a_wrong_password_is_refused(node: Subject, user: str) -> None:
         client.ping()
 
 
-@pytest.mark.only_if(lambda inventory: inventory.has_password_only_login)
+@pytest.mark.only_if.with_args(lambda inventory: inventory.has_password_only_login)
 def test_the_default_user_is_the_same_as_the_application_user(node: Subject) -> None:
     assert pairs(node.ask("ACL", "GETUSER", "default")) == pairs(node.ask("ACL", "GETUSER", "app"))
 
 
-@pytest.mark.only_if(lambda inventory: not inventory.has_password_only_login)
+@pytest.mark.only_if.with_args(lambda inventory: not inventory.has_password_only_login)
 def test_nobody_can_log_in_as_the_default_user(node: Subject) -> None:
     user = pairs(node.ask("ACL", "GETUSER", "default"))
     assert "off" in items(user["flags"])
