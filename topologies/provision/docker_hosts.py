@@ -34,8 +34,23 @@ async def delayed(earlier: Sequence[pulumi.Resource], value: str) -> str:
     come first. Pulumi would write the whole state again for each resource with other dependencies than before.
     """
     for resource in earlier:
-        await resource.urn.future()
+        if not await _has_succeeded(resource):
+            raise pulumi.RunError("the update stops here, because the remaining steps need the one that failed")
     return value
+
+
+async def _has_succeeded(resource: pulumi.Resource) -> bool:
+    """Wait for a resource. With `--continue-on-error`, the program goes on after it has failed or was skipped.
+
+    Depending on the SDK, its outputs then raise or are all unknown. Its URN and id may still be known.
+    """
+    await resource.urn.future()
+    if pulumi.runtime.is_dry_run():
+        return True
+    for name, output in vars(resource).items():
+        if isinstance(output, pulumi.Output) and name not in ("urn", "id") and await output.is_known():
+            return True
+    return False
 
 
 @dataclass(frozen=True)

@@ -10,6 +10,7 @@ from urllib.parse import quote
 from topologies.monitoring.shared_container import page_directions
 from topologies.progress import Report
 from topologies.pulumi_cli.events import Event, followed, parse_event
+from topologies.pulumi_cli.provider_errors import provider_message
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.connection_variables import url_of
 from topologies.stack.stack import Stack
@@ -40,7 +41,6 @@ STEPS = {
 """What is worth a line, by the kind of resource, Pulumi's operation and the event. The nodes report the rest themselves."""
 SUBJECTS = {"Container": "{name}: ", "Gate": "{name}: ", "Volume": "volume {name}: ", "Network": "network: "}
 """What an error is about. Errors of other resources say that themselves."""
-PROVIDER_PREFIX = "Exception calling application: "
 NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
 
 
@@ -108,7 +108,7 @@ def _diagnostic(diagnostic: Mapping[str, Any]) -> str | None:
     if severity not in ("warning", "error"):
         return message
     kind, name = _resource(diagnostic.get("urn") or "")
-    return f"{severity}: {SUBJECTS.get(kind, '').format(name=name)}{message.removeprefix(PROVIDER_PREFIX)}"
+    return f"{severity}: {SUBJECTS.get(kind, '').format(name=name)}{provider_message(message)}"
 
 
 def _resource(urn: str) -> tuple[str, str]:

@@ -62,7 +62,7 @@ def test_warnings_errors_and_unknown_output_are_all_shown():
     assert shown(
         said("warning", "replicas is 0"),
         said("error", "port is already allocated", urn=urn(CONTAINER, "node-1")),
-        said("error", "Exception calling application: no replica is in sync", urn=urn(GATE, "node-2-gate")),
+        said("error", "RuntimeError: [redis-topologies] no replica is in sync", urn=urn(GATE, "node-2-gate")),
         said("info#err", "a provider wrote this to stderr"),
         {"summaryEvent": {"result": "failed", "resourceChanges": {"same": 9}}},
         end="panic: no newline",

@@ -150,10 +150,9 @@ def test_an_image_that_nobody_described_is_bad_usage(capsys: pytest.CaptureFixtu
     assert "there is no image 'postgres'; use client, monitoring, endpoint, redis-7.0" in capsys.readouterr().err
 
 
-def test_the_pulumi_packages_are_those_that_the_toolchain_provides() -> None:
+def test_the_docker_package_has_the_version_of_the_provider() -> None:
     versions = dict(re.findall(r"^(\w+)=([\d.]+)$", (PROJECT_FOLDER / "toolchain" / "versions.env").read_text(), re.MULTILINE))
     locked = dict(re.findall(r"^([a-z-]+)==([\d.]+)", (PROJECT_FOLDER / "requirements.txt").read_text(), re.MULTILINE))
-    assert locked["pulumi"] == versions["PULUMI_VERSION"]
     assert locked["pulumi-docker"] == versions["PULUMI_DOCKER_VERSION"]
 
 

@@ -1,0 +1,43 @@
+"""With `--continue-on-error`, Pulumi tells the program of a failure and lets it go on."""
+
+import asyncio
+import contextvars
+from concurrent.futures import ThreadPoolExecutor
+
+import pulumi
+import pytest
+from pulumi.runtime.mocks import MockMonitor
+from pulumi.runtime.proto import resource_pb2
+
+from tests.program.test_components import Recorder, plan_of
+from topologies.provision.topology import Topology, TopologyArgs
+
+
+def update(monkeypatch, failing):
+    """Update a running stack with one `failing` resource. Returns what was registered, and the connection."""
+    answer, recorder, plan = MockMonitor.RegisterResource, Recorder(), plan_of("replication", replicas=2)
+
+    def register(monitor, request):
+        response = answer(monitor, request)
+        if request.name == failing:
+            response.result = resource_pb2.FAIL
+        return response
+
+    async def program():
+        pulumi.runtime.set_mocks(recorder, project="redis-topologies", stack="shop", preview=False)
+        topology = Topology("shop", TopologyArgs(plan, existing=[node.container for node in plan.nodes]))
+        await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True)
+        return await asyncio.gather(topology.connection.future(), return_exceptions=True)
+
+    monkeypatch.setattr(MockMonitor, "RegisterResource", register)
+    with ThreadPoolExecutor(1) as thread:  # the SDK keeps a failure in its context, where other tests would find it
+        (connection,) = thread.submit(contextvars.Context().run, asyncio.run, program()).result()
+    return {resource.name for resource in recorder.resources}, connection
+
+
+@pytest.mark.parametrize(("failing", "untouched"), [("node-1", "node-2"), ("files", "node-1"), ("credentials", "carrier")])
+def test_nothing_is_replaced_after_a_failed_step(monkeypatch, failing, untouched):
+    registered, connection = update(monkeypatch, failing)
+    assert failing in registered
+    assert untouched not in registered
+    assert isinstance(connection, pulumi.RunError)
