@@ -4,6 +4,7 @@ stackConfigDir: .stacks
 runtime:
   name: python
   options:
+    toolchain: pip
     virtualenv: .venv
 backend:
   # Where env.sh keeps the state, too. Without it Pulumi would use its cloud service; PULUMI_BACKEND_URL names another backend.

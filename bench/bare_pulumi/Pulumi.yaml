@@ -3,6 +3,7 @@ description: The containers of a cluster by a minimal Pulumi program, for compar
 runtime:
   name: python
   options:
+    toolchain: pip
     virtualenv: ../../.venv
 backend:
   url: file://~/.local/state/redis-topologies/pulumi

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from topologies.errors import Busy, ToolkitError, Unreachable
+from topologies.pulumi_cli import passphrase
 from topologies.pulumi_cli.backend import WITHOUT_METADATA
 
 
@@ -18,18 +19,12 @@ def error_of(text: str, stack: str, backend: str, environment: Mapping[str, str]
     """The error for the output of a Pulumi command that failed before it began. `backend` is a URL without a login."""
     text = " ".join(text.split())
     if "incorrect passphrase" in text:
-        file = environment.get("PULUMI_CONFIG_PASSPHRASE_FILE")
-        given = f"PULUMI_CONFIG_PASSPHRASE_FILE={file}" if file else "PULUMI_CONFIG_PASSPHRASE"
-        return Unreachable(
-            f"stack {stack} was made with another passphrase than that of {given}; set PULUMI_CONFIG_PASSPHRASE or "
-            f"PULUMI_CONFIG_PASSPHRASE_FILE to the right one. If it is lost, forget the stack with `redis-topologies pulumi "
-            f"stack rm --force {stack}`, and bring it up again: data volumes stay"
-        )
+        return Unreachable(passphrase.describe_wrong(stack, environment))
     if "passphrase must be set" in text:
-        return NoPassphrase(
-            f"Pulumi needs the passphrase of stack {stack}: set PULUMI_CONFIG_PASSPHRASE, or PULUMI_CONFIG_PASSPHRASE_FILE to "
-            "its file"
-        )
+        return NoPassphrase(passphrase.describe_missing(stack))
+    if f"unable to read {passphrase.FILE_VARIABLE}" in text:
+        file = environment.get(passphrase.FILE_VARIABLE)
+        return Unreachable(f"the passphrase file {file} cannot be read; put it back, or correct {passphrase.FILE_VARIABLE}")
     if "no stack named" in text:
         return NoStack(f"there is no Pulumi stack {stack} in {backend}; `pulumi stack ls` lists those of your program")
     if "currently locked" in text or "Another update is currently in progress" in text:

@@ -10,6 +10,7 @@ from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
 from topologies.paths import state_folder
+from topologies.pulumi_cli import passphrase
 from topologies.pulumi_cli.backend import local_backend
 from topologies.pulumi_cli.failures import NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
@@ -26,7 +27,8 @@ from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KE
 FOLDER_VARIABLE = "REDIS_TOPOLOGIES_PROJECT"
 PROGRAM_IMPORT = "from topologies.provision.program import run"
 BUILT_IN_FILES = {
-    "Pulumi.yaml": f"name: {PROJECT}\nruntime: python\nstackConfigDir: {GENERATED}\n",
+    # Without a toolchain, Pulumi picks uv or Poetry when any parent folder has their lock file.
+    "Pulumi.yaml": f"name: {PROJECT}\nruntime: {{name: python, options: {{toolchain: pip}}}}\nstackConfigDir: {GENERATED}\n",
     "__main__.py": f"import gc\n\ngc.disable()\n\n{PROGRAM_IMPORT}\n\nrun()\n",
 }
 
@@ -66,18 +68,26 @@ class SpecProject(Project):
         try:
             if not os.environ.get("PULUMI_BACKEND_URL"):
                 variables["PULUMI_BACKEND_URL"] = local_backend(_private_folder("pulumi"))
-            if "PULUMI_CONFIG_PASSPHRASE" not in os.environ and not os.environ.get("PULUMI_CONFIG_PASSPHRASE_FILE"):
-                write_once(passphrase := _private_folder() / "passphrase", secrets.token_hex(32))
-                variables["PULUMI_CONFIG_PASSPHRASE_FILE"] = str(passphrase)
+            file, backend = passphrase.default_file(), Workspace(self.root, variables).backend_folder
+            # A new passphrase would open none of the existing stacks.
+            if not passphrase.is_set(os.environ) and (file.exists() or not self._has_stacks(backend)):
+                write_once(_private_folder() / file.name, secrets.token_hex(32))
+                variables[passphrase.FILE_VARIABLE] = str(file)
             if self.is_built_in:
                 for name, text in BUILT_IN_FILES.items():
-                    write_once(_private_folder(self.root.name) / name, text)
+                    _write_generated(_private_folder(self.root.name) / name, text)
                 variables["PULUMI_PYTHON_CMD"] = sys.executable
         except OSError as error:
             raise UsageError(
                 f"Pulumi's state cannot be kept in {state_folder()}: {error.strerror}; set XDG_STATE_HOME to a folder of yours"
             ) from None
         return Workspace(self.root, variables, any_version=not self.is_built_in)
+
+    def _has_stacks(self, backend: Path | None) -> bool:
+        """A remote backend is not asked: there, the configurations that Pulumi has written to count."""
+        if backend:
+            return any(backend.glob(f".pulumi/stacks/{PROJECT}/*.json"))
+        return any(stack.config.file_id() for stack in self.stacks())
 
     def stack(self, name: str | None) -> "SpecStack":
         if name is None:
@@ -167,6 +177,11 @@ class SpecStack(Stack):
     def spec_by(self, settings: Mapping[str, str]) -> Spec:
         """The spec that these settings name. Files that it names are in the checkout, or else beside it."""
         file = self.spec_file(settings)
+        if not file.exists() and SPEC_KEY in settings and settings[SPEC_KEY] == self.config.settings().get(SPEC_KEY):
+            raise InvalidInput(
+                f"there is no file {file}, the spec of stack {self}; if it has moved, run "
+                f"`redis-topologies up FILE --stack {self}` with its new path"
+            )
         if not self.project.is_built_in:
             return load_spec(file, _overrides(settings), self.project.root)
         spec = load_spec(file, _overrides(settings), file.parent)
@@ -190,6 +205,14 @@ def _overrides(settings: Mapping[str, str]) -> dict[str, str]:
     return {
         key: value for key, value in settings.items() if key not in (SPEC_KEY, OWNER_KEY) and not key.startswith(ROTATION_PREFIX)
     }
+
+
+def _write_generated(file: Path, text: str) -> None:
+    """Create a file, or replace that of another release. A running Pulumi never sees half of it."""
+    if not file.exists() or file.read_text() != text:
+        draft = file.with_name(f"{file.name}.{os.getpid()}")
+        draft.write_text(text)
+        draft.replace(file)
 
 
 def _private_folder(name: str = "") -> Path:

@@ -3,4 +3,5 @@ description: An application that uses the cluster of another Pulumi project
 runtime:
   name: python
   options:
+    toolchain: pip
     virtualenv: .venv
