@@ -4,10 +4,10 @@ Only the standard library is used, so it works in containers too. Unit tests rep
 """
 
 import logging
-import time
 from collections.abc import Callable
 from typing import TypeVar
 
+from topologies import real_time as time
 from topologies.errors import CheckFailed
 
 T = TypeVar("T")

@@ -6,9 +6,9 @@ demoted primary, the receiver takes each of the two for a replica of the other, 
 is safe, because only a node is restarted that the cluster has given up.
 """
 
-import time
 from collections.abc import Callable, Collection
 
+from topologies import real_time as time
 from topologies.errors import ToolkitError
 from topologies.health.observation import Observation
 from topologies.hosts.node_containers import Containers

@@ -13,13 +13,13 @@ import os
 import secrets
 import socket
 import threading
-import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
+from topologies import real_time as time
 from topologies.errors import Busy, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import look, observe
 from topologies.reshard.lease import KEY

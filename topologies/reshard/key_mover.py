@@ -8,12 +8,12 @@ counts, because the source answers for a key as long as it has it.
 """
 
 import threading
-import time
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from topologies import real_time as time
 from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.problem_types import shorten

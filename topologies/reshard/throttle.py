@@ -10,12 +10,12 @@ pauses do not help against other load.
 
 import sys
 import threading
-import time
 from collections import deque
 from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 
+from topologies import real_time as time
 from topologies.errors import ToolkitError
 from topologies.servers.key_connection import KeyLink
 from topologies.stack.inventory import Access
