@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
 
+from topologies.pulumi_cli.provider_errors import use_plain_errors
+
 if TYPE_CHECKING:
     from topologies.converge.leaving_nodes import Change
     from topologies.converge.temporary_replicas import Surge
@@ -24,7 +26,13 @@ _not_in_state: dict[str, Any] = {}
 """Inputs that Pulumi does not keep, by a digest that it does; only while Pulumi runs."""
 
 
-class CredentialsProvider(ResourceProvider):
+class _Provider(ResourceProvider):
+    def configure(self, _req: object) -> None:
+        """Pulumi calls this once, in the process that runs the providers."""
+        use_plain_errors(self)
+
+
+class CredentialsProvider(_Provider):
     """Passwords by user; see `security/password_generations.py`. New users get a password, the others keep theirs.
 
     Inputs: `users`, and `rotation` with the generation and the phase of users whose password was rotated. By the name of the
@@ -119,7 +127,7 @@ def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
     return agent_elsewhere(news.get("stack", ""), olds.get("agent_engine"), news.get("agent_engine"), forgotten_hosts())
 
 
-class CertificatesProvider(ResourceProvider):
+class CertificatesProvider(_Provider):
     """The stack's certificate authority and a certificate for each node; see `security/node_certificates.py`."""
 
     def create(self, props: dict[str, Any]) -> CreateResult:
@@ -138,7 +146,7 @@ class CertificatesProvider(ResourceProvider):
         return UpdateResult(outs=renewed(_news, _olds))
 
 
-class FilesProvider(ResourceProvider):
+class FilesProvider(_Provider):
     """Copies the configuration files to their volume; see `provision/config_volume.py`.
 
     Inputs: `files` (secret), texts by path, and their `digest`; the `stack`, the `volume` and an `image`. The `carrier` is a
@@ -170,7 +178,7 @@ def _copied(props: dict[str, Any]) -> dict[str, Any]:
     return {name: props[name] for name in ("carrier", "digest")}
 
 
-class ConvergenceProvider(ResourceProvider):
+class ConvergenceProvider(_Provider):
     """Brings the servers to the declared state; see `converge/converge.py`, and `converge/scaling.py` for changes of topology.
 
     It runs when one of these inputs changes: `inventory`, `credentials` (secret), or `revisions` (node container ids and a
@@ -212,7 +220,7 @@ class ConvergenceProvider(ResourceProvider):
         return ReadResult(id_, {**known, "drift": list(found)} if found else known)
 
 
-class PrimaryProvider(ResourceProvider):
+class PrimaryProvider(_Provider):
     """The `node` of a plain replication that its URL leads to; see `converge/hand_back.py`.
 
     Inputs: `stack` (secret), JSON with `inventory` and `credentials`; the names of the data `nodes`, and the ids of their
@@ -243,7 +251,7 @@ def _published(before: str | None, props: dict[str, Any]) -> dict[str, Any]:
     return {"node": node_to_publish(_access(json.loads(props["stack"])), before, lambda line: print(line, flush=True))}
 
 
-class ClosingProvider(ResourceProvider):
+class ClosingProvider(_Provider):
     """Closes the nodes of a new stack to applications, before they start, until the restoration has ended.
 
     Inputs: `volumes` of the data nodes (none when the stack existed before), their `image`, `source` (the spec's `restore_from`);
@@ -262,7 +270,7 @@ class ClosingProvider(ResourceProvider):
         return DiffResult(changes=False)
 
 
-class RestorationProvider(ResourceProvider):
+class RestorationProvider(_Provider):
     """Restores a backup into a new stack, once. See `backup/restore/into_new_stack.py`.
 
     Inputs: `inventory`, `credentials` (secret) of the new stack, `source` (the spec's `restore_from`).
@@ -275,7 +283,7 @@ class RestorationProvider(ResourceProvider):
         return DiffResult(changes=False)
 
 
-class MonitoringProvider(ResourceProvider):
+class MonitoringProvider(_Provider):
     """Has the monitoring container watch the stack; see `monitoring/shared_container.py`.
 
     Inputs: `stack`, and `registration` (secret), which is what the container has to know of it, as JSON.
@@ -359,7 +367,7 @@ def _trusted_by_sentinels(props: dict[str, Any]) -> str:
     return str(props.get("trusted_by_sentinels") or props.get("inventory", {}).get("ca", ""))
 
 
-class GateProvider(ResourceProvider):
+class GateProvider(_Provider):
     """Waits until a node's container can be replaced without harm to the stack; see `converge/replacement_gate.py`.
 
     It runs when `revision` changes, a digest of everything that replaces the container. Other inputs: `node`, and `stack`

@@ -41,3 +41,7 @@ def test_nothing_is_replaced_after_a_failed_step(monkeypatch, failing, untouched
     assert failing in registered
     assert untouched not in registered
     assert isinstance(connection, pulumi.RunError)
+
+
+def test_a_stack_that_did_not_converge_publishes_no_connection(monkeypatch):
+    assert isinstance(update(monkeypatch, "convergence")[1], pulumi.RunError)

@@ -223,9 +223,10 @@ class Topology(pulumi.ComponentResource):
             watch(plan, plan.spec.monitoring, base.hosts, self.inventory, passwords, convergence, self)
         self.credentials = pulumi.Output.secret(passwords)
         # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
-        ready = pulumi.Output.all(passwords, base.ca, primary, last.urn)
+        # After a failure it raises, and Pulumi keeps the stack's previous outputs.
+        self.network = last.urn.apply(lambda _urn: delayed([last], plan.network))
+        ready = pulumi.Output.all(passwords, base.ca, primary, self.network)
         self.connection = pulumi.Output.secret(ready.apply(lambda known: outputs.connection(plan, *known[:3])))
-        self.network = last.urn.apply(lambda _urn: plan.network)
         self.register_outputs({"inventory": self.inventory, "credentials": self.credentials, "connection": self.connection})
 
 

@@ -22,6 +22,7 @@ from topologies.pulumi_cli.backend import backend_folder, backend_url, project_s
 from topologies.pulumi_cli.events import Event, event_file, parse_event
 from topologies.pulumi_cli.failures import error_of
 from topologies.pulumi_cli.install import provide_pulumi
+from topologies.pulumi_cli.provider_errors import provider_message
 from topologies.pulumi_cli.terminal import exit_code, run_visibly
 
 log = logging.getLogger(__name__)
@@ -29,6 +30,8 @@ log = logging.getLogger(__name__)
 QUERY_SECONDS = 120
 FEWER_COLLECTIONS = {"GOGC": "400"}
 """For Pulumi and its providers: with a hundred nodes, a tenth less CPU time for 200 MB more memory."""
+EMPTY_VARIABLE = "REDIS_TOPOLOGIES_EMPTY"
+"""Pulumi cannot unset a variable for one provider, but it can give it the value of another one."""
 
 
 @dataclass(frozen=True)
@@ -67,7 +70,14 @@ class Workspace:
         return provide_pulumi(lambda line: print(line, file=sys.stderr, flush=True)).environment
 
     def _environment(self, variables: Mapping[str, str] | None) -> dict[str, str]:
-        return {**FEWER_COLLECTIONS, **os.environ, **self._cli_variables, **self.variables, **(variables or {})}
+        return {
+            **FEWER_COLLECTIONS,
+            **os.environ,
+            **self._cli_variables,
+            **self.variables,
+            **(variables or {}),
+            EMPTY_VARIABLE: "",
+        }
 
     def run(
         self,
@@ -111,7 +121,8 @@ class Workspace:
         log.debug("pulumi %s of stack %s ended with %d", " ".join(arguments[:2]), stack, process.returncode)
         if process.returncode != 0:
             diagnostics = [event["diagnosticEvent"] for event in events_in(output) if "diagnosticEvent" in event]
-            reasons = " ".join(" ".join(one["message"] for one in diagnostics if one.get("severity") == "error").split())
+            messages = [provider_message(one["message"]) for one in diagnostics if one.get("severity") == "error"]
+            reasons = " ".join(" ".join(messages).split())
             if reasons:  # the update has begun, so the backend, the stack and the passphrase are right
                 raise ToolkitError(f"`pulumi {arguments[0]}` of stack {stack} failed: {reasons}")
             raise error_of(errors if errors.strip() else output, stack, backend, environment)
