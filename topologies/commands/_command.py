@@ -159,6 +159,8 @@ def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
     found = typer.main.get_command(_app(command))
     _add_project_options(found)
     add_verbose_option(found)
+    for inner in getattr(found, "commands", {}).values():  # typer would cut the first sentence off at the end of the line
+        inner.short_help = inner.get_short_help_str(limit=sys.maxsize)
     return found
 
 

@@ -77,7 +77,7 @@ STRICT = "REDIS_TOPOLOGIES_STRICT"
 """Environment variable: 1 refuses specs with warnings, such as a weak quorum. For continuous integration."""
 
 
-class Refused(Unreachable):
+class PlanRefused(Unreachable):
     """The plan does not fit what exists on the engine; nothing was changed."""
 
     def __init__(self, stack: str, reasons: tuple[str, ...]) -> None:
@@ -193,7 +193,7 @@ def _require_fitting_data(
     replaced: Collection[str],
     former_limit: int | None,
 ) -> None:
-    """Raises Refused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
+    """Raises PlanRefused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
     from topologies.provision import stored_data  # noqa: PLC0415
     from topologies.provision.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
 
@@ -342,11 +342,11 @@ def _images_as_planned(plan: Plan, states: Iterable[EngineState], engines: Mappi
 
 def _refuse(stack: str, reasons: tuple[str, ...]) -> None:
     if reasons:
-        raise Refused(stack, reasons)
+        raise PlanRefused(stack, reasons)
 
 
 def _announce(plan: Plan, change: "ChangePreview") -> None:
-    """Describe a change of topology; raises Refused when it must not be made."""
+    """Describe a change of topology; raises PlanRefused when it must not be made."""
     losses = () if plan.spec.change.accept_loss else change.losses
     override = (
         (f"to continue all the same: redis-topologies up --stack {plan.stack} --set change.accept_loss=true",) if losses else ()
