@@ -39,7 +39,7 @@ class CredentialsProvider(_Provider):
     `stack`, and by `docker_hosts` (on several hosts: where each node runs) it refuses changes that would leave the data behind;
     by `agent_engine` (on several hosts: the Docker engine of the backup agent) it refuses a second agent. By the
     `settings` of a checkout it refuses an update that would undo what another clone has deployed. A new resource goes on from
-    the `kept` (secret) outputs of the one that was destroyed.
+    the `kept` (secret) outputs of the one that was destroyed. `spec` and `generation` are only stored.
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
@@ -204,13 +204,17 @@ class ConvergenceProvider(_Provider):
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
         from topologies.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
+        from topologies.hosts.state_guard import StateGuard, answering_engines  # noqa: PLC0415
         from topologies.stack.inventory import Inventory  # noqa: PLC0415
         from topologies.stack.kept import keep  # noqa: PLC0415
 
-        home = _home(_props.get("pulumi_stack"))
+        home, inventory = _home(_props.get("pulumi_stack")), Inventory.model_validate(_props["inventory"])
         if home.name and home.is_callable:  # else the next `up` warns of its new passwords
-            keep(home, only=_props["inventory"]["stack"])
-        remove_leftover_replicas(Inventory.model_validate(_props["inventory"]))
+            guard = StateGuard(home, inventory.stack, inventory.owner, answering_engines(inventory.declared.hosts))
+            guard.require_current()
+            keep(home, only=inventory.stack)
+            guard.save_beside_data()
+        remove_leftover_replicas(inventory)
 
     def read(self, id_: str, props: dict[str, Any]) -> ReadResult:
         from topologies.health.drift import describe_drift  # noqa: PLC0415

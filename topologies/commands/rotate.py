@@ -7,12 +7,15 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.errors import ExitCode, Unreachable, UsageError
+from topologies.errors import ExitCode, InvalidInput, Unreachable, UsageError
 from topologies.health.observation import observe
+from topologies.hosts.state_guard import require_current_state
 from topologies.rotation.progress import is_unfinished
 from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.rotation.schedule import What, what_is_due
+from topologies.security.ca_folder import ca_folder
 from topologies.spec.durations import seconds_of
+from topologies.stack.pending_edits import take_over_settings
 
 
 def main(
@@ -41,6 +44,8 @@ def main(
         raise UsageError("--user goes with `passwords` only")
     console = make_console(stderr=True)
     access = stack.access()
+    require_current_state(stack)
+    take_over_settings(stack)
     settings = access.inventory.declared.rotation
     grace_seconds = seconds_of(settings.grace) if grace is None else grace
     observation = observe(access)
@@ -55,6 +60,11 @@ def main(
         raise Unreachable(
             f"{', '.join(silent)} would miss the new secrets, because nothing answers there; "
             f"run `redis-topologies up --stack {stack}` first"
+        )
+    if (folder := ca_folder(access.inventory.declared, stack.project.folder)) and not folder.is_dir():
+        raise InvalidInput(
+            f"{folder}, the folder of tls.ca, is gone; if it has moved with the spec, run "
+            f"`redis-topologies up FILE --stack {stack}` with the spec's new path"
         )
     begins: dict[What, Begin] = {
         "passwords": new_passwords(user or (), grace_seconds),

@@ -45,8 +45,8 @@ def copy_to_volume(stack: str, volume: str, image: str, files: Mapping[str, str]
         client.close()
 
 
-def archive(files: Mapping[str, str]) -> bytes:
-    """A tar archive of `files` by path, for everybody to read, with their folders."""
+def archive(files: Mapping[str, str], mode: int = READABLE) -> bytes:
+    """A tar archive of `files` by path, with their folders."""
     buffer, now = io.BytesIO(), int(time.time())
     folders = {str(parent) for path in files for parent in PurePosixPath(path).parents if parent.name}
     with tarfile.open(fileobj=buffer, mode="w") as made:
@@ -57,6 +57,6 @@ def archive(files: Mapping[str, str]) -> bytes:
         for path, text in sorted(files.items()):
             data = text.encode()
             entry = tarfile.TarInfo(path)
-            entry.size, entry.mode, entry.mtime = len(data), READABLE, now
+            entry.size, entry.mode, entry.mtime = len(data), mode, now
             made.addfile(entry, io.BytesIO(data))
     return buffer.getvalue()

@@ -39,7 +39,7 @@ def read_files(client: docker.DockerClient, stack: str, volumes: Sequence[str], 
             image=image, command=["true"], labels=owned_objects.labels(VOLUME_READER, stack), mounts=mounts
         )
         with temporary_container(client, reader) as container:
-            found |= {volume: _read(container, f"{volume}/{path}", FOLDER) for volume in several}
+            found |= {volume: read_from(container, f"{volume}/{path}", FOLDER) for volume in several}
     return found
 
 
@@ -47,11 +47,11 @@ def declared_maxmemory(client: docker.DockerClient, state: EngineState, plan: Pl
     """The maxmemory in the files of the last update; None when the stack has none on this engine."""
     if all(container.name != plan.carrier for container in state.containers):
         return None
-    text = _read(client.containers.get(plan.carrier), "data/declared.conf", CONFIG) or ""
+    text = read_from(client.containers.get(plan.carrier), "data/declared.conf", CONFIG) or ""
     return next((int(line.split()[1]) for line in text.splitlines() if line.startswith("maxmemory ")), None)
 
 
-def _read(container: Container, path: str, folder: str = DATA) -> str | None:
+def read_from(container: Container, path: str, folder: str = DATA) -> str | None:
     """A text file of a container, which need not run."""
     try:
         chunks, _ = container.get_archive(f"{folder}/{path}")
@@ -95,7 +95,7 @@ def with_existing_nodes(client: docker.DockerClient, state: EngineState, plan: P
     containers = {volume: client.containers.get(node.container) for volume, node in nodes.items()}
     primaries = frozenset(node.container for volume, node in nodes.items() if is_primary(containers[volume], plan.spec.topology))
     volumes = tuple(
-        dataclasses.replace(volume, identity=parse_identity(_read(containers[volume.name], "identity")))
+        dataclasses.replace(volume, identity=parse_identity(read_from(containers[volume.name], "identity")))
         if volume.name in containers
         else volume
         for volume in state.volumes
@@ -113,7 +113,7 @@ def parse_identity(text: str | None) -> dict[str, str]:
 
 def is_primary(container: Container, topology: str) -> bool:
     """Whether the server of a data node is primary, or was when it last ran."""
-    return was_primary(topology, _read(container, "nodes.conf" if topology == "cluster" else "server.conf") or "")
+    return was_primary(topology, read_from(container, "nodes.conf" if topology == "cluster" else "server.conf") or "")
 
 
 def was_primary(topology: str, text: str) -> bool:

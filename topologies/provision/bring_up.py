@@ -7,6 +7,7 @@ from pathlib import Path
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import use_no_certificates
+from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.progress import Report
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import (
@@ -28,7 +29,7 @@ from topologies.stack.deployed_settings import Deployed
 from topologies.stack.lock import UPDATE
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Changes
-from topologies.stack.stack_config import SPEC_KEY
+from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
 
 
 def bring_up(
@@ -46,6 +47,7 @@ def bring_up(
     if file is None and not stack.is_declared and not stack.home.exists():
         stack.require_declared()
     with stack.locks.hold(UPDATE):
+        require_current_state(stack)
         take_over_settings(stack, _report, None if may_switch_file else file)
         changes = {**(changes or {}), **({SPEC_KEY: str(file)} if file and not _has_spec(stack, file) else {})}
         spec = stack.spec(changes)
@@ -57,6 +59,8 @@ def bring_up(
             use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
         _configure(stack, changes)
+        if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
+            require_current_state(stack)
         state = recover(stack)
         require_same_machines(stack, state, spec.hosts)
         clean_newcomers(stack, spec, state)
@@ -66,6 +70,7 @@ def bring_up(
         # same. The outputs are a hundred lines for programs; people use the commands named below.
         arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
         code = run_update(stack.home, arguments, _report, ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None)
+        StateGuard.of(stack).save()  # the program cannot after Ctrl-C, or with ONE_STATE_WRITE
         if code == ExitCode.OK:
             clean_former_places(stack, spec, state)
             finish_healing(state, engines, _report, lambda: [stack.access()])

@@ -8,6 +8,7 @@ import docker
 
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors, docker_client
+from topologies.hosts.state_guard import StateGuard
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import StackState, finish_pending, parse_state, remove_unknown
 from topologies.provision.update_hosts import clean_former_places, clean_newcomers, leave_out_silent_hosts, report_absent
@@ -17,6 +18,7 @@ from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.lock import UPDATE
+from topologies.stack.pending_edits import program_options
 from topologies.stack.program_project import ProgramProject, ProgramStack
 from topologies.stack.stack import Changes
 
@@ -37,9 +39,10 @@ def bring_up_program(
         home.unlock()
     target = _named_stack(project, name, owners) if changes or (name and owners) else None
     with ExitStack() as locks:
-        for stack in owners:
+        for stack, owner in owners.items():
             locks.enter_context(project.by_full_name(stack).locks.hold(UPDATE))
             home.release_stale_locks(stack)
+            StateGuard.of(project.by_full_name(stack), owner).require_current()
         if target and changes:
             _override(target, changes)
         code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
@@ -98,7 +101,8 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
     for stack, spec in on_hosts.items():
         clean_newcomers(stack, spec, states[stack])
     heal(home, state, engines, _report)
-    code = home.run_in_terminal([*arguments, *state.options])
+    unapplied = [option for stack in on_hosts if stack.pinned_spec for option in program_options(stack, state.options)]
+    code = home.run_in_terminal([*arguments, *state.options, *unapplied])
     if code != ExitCode.OK:
         return code
     for stack in project.stacks():
@@ -111,7 +115,7 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
 def _next_spec(stack: ProgramStack) -> Spec:
     """The deployed spec. If a host is silent, the program is asked, which takes a preview: it may have another address."""
     deployed = stack.spec(stack.overrides())
-    if any(isinstance(found, Unreachable) for found in clients_or_errors(deployed.hosts).values()):
+    if not stack.pinned_spec and any(isinstance(found, Unreachable) for found in clients_or_errors(deployed.hosts).values()):
         with suppress(ToolkitError):  # the program fails before it declares this stack; the update shows why
             return stack.project.declared(stack.name)[1]
     return deployed

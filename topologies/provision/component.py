@@ -10,6 +10,7 @@ import pulumi_docker as docker
 
 from topologies.errors import InvalidInput
 from topologies.plan.nodes import Plan
+from topologies.provision.as_deployed import spec_as_deployed
 from topologies.provision.continuity import with_continuity
 from topologies.provision.owner import lasting_owner
 from topologies.provision.program import Instance, prepare_spec, problems_in_sentences, require_this_engine
@@ -18,6 +19,7 @@ from topologies.provision.topology import Topology
 from topologies.spec.arguments import ClusterTopologyArgs, ReplicationTopologyArgs, SentinelTopologyArgs, StandaloneTopologyArgs
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
+from topologies.stack.deployed_spec import describe_edits, edited_fields
 from topologies.stack.program_project import overrides_key, parse_overrides, tell_spec
 from topologies.stack.stack_config import PROJECT
 
@@ -43,12 +45,16 @@ class _Declared(Topology):
             tell_spec(self.stack, spec)
             if overrides:
                 pulumi.log.info(describe_overrides(self.stack, overrides))
+            deployed = spec_as_deployed(self.stack)
+            if deployed and (edits := edited_fields(deployed, spec)):
+                pulumi.log.warn(describe_edits(self.stack, edits))
             others = tuple(plan for stack, plan in _declared.items() if stack != self.stack)
             with lasting_owner(self.stack, f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}") as owner:
-                args = with_continuity(prepare_spec(spec, Instance(self.stack, owner, f"{name}-", others)))
+                instance = Instance(self.stack, owner, f"{name}-", others)
+                args = with_continuity(prepare_spec(deployed or spec, instance, is_deployed=deployed is not None))
         _declared[self.stack] = args.plan
         super().__init__(name, args, opts)
-        provider = None if spec.hosts else self.get_provider("docker:index/container:Container")
+        provider = None if args.plan.spec.hosts else self.get_provider("docker:index/container:Container")
         if isinstance(provider, docker.Provider):
             provider.host.apply(lambda address: require_engine_of_provider(address, name))
 

@@ -1,19 +1,44 @@
-"""What the Pulumi program takes from a stack's earlier life: the settings that it ran with, and the secrets of kept data."""
+"""What the Pulumi program takes from a stack's earlier life: its generation, its settings, and the secrets of kept data."""
 
+import atexit
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
+import docker
 import pulumi
 
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.hosts.state_guard import StateGuard
+from topologies.provision.as_deployed import settings_as_deployed
 from topologies.provision.running_program import running_home
 from topologies.provision.topology import TopologyArgs
-from topologies.pulumi_cli.failures import NoStack
+from topologies.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import deployed_settings, kept
 from topologies.stack.deployed_settings import SECRET, Deployed, Settings
+from topologies.stack.deployed_spec import own_changes
 from topologies.stack.stack_config import StackConfig
+
+
+def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClient], change: str) -> str:
+    """The generation of this update; empty in a program that cannot read its own state. Raises OlderState.
+
+    Pulumi lets the program exit after the last step, so that is when the Docker hosts get their copy of the state.
+    """
+    home = running_home()
+    if not home.is_callable:
+        return ""
+    try:
+        home.export()
+    except (NoStack, NoPassphrase):  # an inline program gets neither the backend nor the passphrase of its workspace
+        return ""
+    guard = StateGuard(home, stack, owner, engines)
+    generation = guard.require_current(change)
+    if not pulumi.runtime.is_dry_run():
+        atexit.register(guard.save)
+    return str(generation)
 
 
 def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> TopologyArgs:
@@ -26,6 +51,8 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
     args = replace(args, pulumi_stack=str(home.name))
     if settings is not None:
         values = {key: SECRET if _is_secret(key) else value for key, value in settings.items()}
+        if own_changes(stack) is not None:
+            values = settings_as_deployed(stack, values)
         args = replace(args, settings=Deployed(values=values, file=StackConfig(stack, home.workspace.folder).file_id()))
     if args.existing or not (args.has_kept_data or args.settings):
         return args

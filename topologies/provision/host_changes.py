@@ -1,6 +1,7 @@
 """Empties a Docker host of a stack for maintenance, lets it have nodes again, or gives it up for good."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
+from fnmatch import fnmatch
 from typing import Any, cast
 
 from topologies.backup.docker_objects import agent_container
@@ -8,10 +9,11 @@ from topologies.converge.leaving_nodes import takes_no_part
 from topologies.converge.replication import holds_data
 from topologies.converge.restart_order import accepts_loss
 from topologies.converge.spread_primaries import spread_primaries
-from topologies.errors import CheckFailed, ExitCode, Unreachable, UsageError
+from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable, UsageError
 from topologies.health.observation import Observation, observe
 from topologies.health.shards import live_shards
 from topologies.hosts.docker_client import clients_or_errors, docker_client
+from topologies.hosts.state_guard import require_current_state
 from topologies.hosts.swarm import remove_host
 from topologies.progress import Report
 from topologies.provision.bring_up import bring_up
@@ -21,11 +23,14 @@ from topologies.spec.checks import check
 from topologies.spec.fields.stack import HostSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import absent_hosts
+from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE
+from topologies.stack.pending_edits import as_deployed
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+from topologies.stack.state_resources import not_mentioning
 
 
 def drain(stack: Stack, host: str) -> int:
@@ -39,7 +44,7 @@ def drain(stack: Stack, host: str) -> int:
     _require_enough_others(stack, spec, host)
     _require_all_answer(stack, spec)
     _set_drained(stack, host, True)
-    return _bring_up(stack)
+    return _bring_up(stack, {})
 
 
 def resume(stack: Stack, host: str, report: Report = print) -> int:
@@ -51,8 +56,9 @@ def resume(stack: Stack, host: str, report: Report = print) -> int:
     spec = _spec(stack)
     _require_host(spec, host)
     _set_drained(stack, host, False)
-    require_no_old_copies(stack, host, docker_client(spec.hosts[host].docker))
-    code = _bring_up(stack)
+    machine = (_declared_host(stack, host) if spec.hosts[host].drained else None) or spec.hosts[host]
+    require_no_old_copies(stack, host, docker_client(machine.docker))
+    code = _bring_up(stack, {f"hosts.{host}": machine.model_dump_json(), _drained(host): "false"})
     if code == ExitCode.OK:
         spread_primaries(stack.access(), report)
     return code
@@ -84,51 +90,59 @@ def _without_host(stack: Stack, host: str) -> int:
         stack.home.release_stale_locks(stack.name)
         stack.home.import_state(without(stack.home.export(), host, stack.resource_prefix))
     absent_hosts.forget(stack.home, host)
-    return _bring_up(stack)
+    return _bring_up(stack, {})
 
 
 def without(exported: dict[str, Any], host: str, prefix: str = "") -> dict[str, Any]:
     """An exported state without everything on a host, and without mentions of it. Pure."""
     resources = exported["deployment"]["resources"]
     gone = frozenset(absent_hosts.resources_on(resources, [host], prefix))
-    kept = [_not_mentioning(one, gone) for one in resources if one["urn"] not in gone]
+    kept = [not_mentioning(one, gone) for one in resources if one["urn"] not in gone]
     return {**exported, "deployment": {**exported["deployment"], "resources": kept}}
 
 
-def _not_mentioning(resource: Mapping[str, Any], gone: Collection[str]) -> dict[str, Any]:
-    changed = dict(resource)
-    if "dependencies" in resource:
-        changed["dependencies"] = [urn for urn in resource["dependencies"] if urn not in gone]
-    if "propertyDependencies" in resource:
-        changed["propertyDependencies"] = {
-            name: [urn for urn in urns or () if urn not in gone] for name, urns in resource["propertyDependencies"].items()
-        }
-    return changed
-
-
 def _require_idle(stack: Stack) -> None:
-    """Raises Busy when `bring_up` would, before the configuration or the swarm is changed."""
+    """Raises Busy and OlderState when `bring_up` would, before the configuration or the swarm is changed."""
     stack.locks.require_none(UPDATE)
     stack.locks.require_no_rival(UPDATE)
+    require_current_state(stack)
 
 
 def _spec(stack: Stack) -> Spec:
-    return stack.spec(stack.overrides())
+    """The deployed spec. Hosts stay drained whose update was refused or has not begun."""
+    return deployed_spec(stack.home.export(), stack.name, _drained_hosts(stack)) or stack.spec(stack.overrides())
+
+
+def _declared_host(stack: Stack, host: str) -> HostSpec | None:
+    """An empty host may have become another machine in the spec."""
+    try:
+        return stack.project.declared(stack.name)[1].hosts.get(host)
+    except InvalidInput:  # `as_deployed` mentions that
+        return None
+
+
+def _drained(host: str) -> str:
+    return f"hosts.{host}.drained"
+
+
+def _drained_hosts(stack: Stack) -> dict[str, str]:
+    return {path: value for path, value in stack.overrides().items() if fnmatch(path, _drained("*"))}
 
 
 def _set_drained(stack: Stack, host: str, is_drained: bool) -> None:
-    stack.override({f"hosts.{host}.drained": "true" if is_drained else None})
+    stack.override({_drained(host): "true" if is_drained else None})
 
 
-def _bring_up(stack: Stack) -> int:
-    if isinstance(stack, SpecStack):
-        return bring_up(stack)
-    return bring_up_program(cast(ProgramProject, stack.project), ["--yes", "--skip-preview"])
+def _bring_up(stack: Stack, changes: Mapping[str, str]) -> int:
+    with as_deployed(stack, {**_drained_hosts(stack), **changes}):
+        if isinstance(stack, SpecStack):
+            return bring_up(stack)
+        return bring_up_program(cast(ProgramProject, stack.project), ["--yes", "--skip-preview"])
 
 
 def _require_host(spec: Spec, host: str) -> None:
     if host not in spec.hosts:
-        raise UsageError(f"there is no host {host!r} in the spec; its hosts are {', '.join(spec.hosts) or 'none'}")
+        raise UsageError(f"there is no host {host!r} in the deployed spec; its hosts are {', '.join(spec.hosts) or 'none'}")
 
 
 def _require_all_answer(stack: Stack, spec: Spec) -> None:
@@ -143,7 +157,9 @@ def _require_all_answer(stack: Stack, spec: Spec) -> None:
 def _require_enough_others(stack: Stack, spec: Spec, host: str) -> None:
     """Raises InvalidInput when the other hosts cannot have all nodes."""
     hosts = {**spec.hosts, host: spec.hosts[host].model_copy(update={"drained": True})}
-    check(spec.model_copy(update={"hosts": hosts}), stack.name).raise_if_invalid(f"the spec of stack {stack} without host {host}")
+    # A deployed spec has every default, also of sections that a spec of its topology must not name.
+    without_defaults = spec.model_copy(update={"hosts": hosts}).model_dump(mode="json", exclude_defaults=True)
+    check(Spec.model_validate(without_defaults), stack.name).raise_if_invalid(f"the spec of stack {stack} without host {host}")
 
 
 def _require_lost(stack: Stack, spec: Spec, host: str, accept_loss: bool) -> None:

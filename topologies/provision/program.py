@@ -34,8 +34,9 @@ from topologies.plan.placement import place_nodes
 from topologies.plan.shape import shape
 from topologies.provision import parameter_trial
 from topologies.provision.address_allocation import allocate, with_planned
+from topologies.provision.as_deployed import receivers_as_deployed, spec_as_deployed
 from topologies.provision.conflicts import problems
-from topologies.provision.continuity import with_continuity
+from topologies.provision.continuity import begin_generation, with_continuity
 from topologies.provision.existing_nodes import own_containers, present_endpoints, renamed_nodes, shape_change
 from topologies.provision.node_places import Placement, missing_hosts, placement, present_places, running_places
 from topologies.provision.owner import lasting_owner
@@ -119,24 +120,26 @@ def problems_in_sentences() -> Iterator[None]:
 
 def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
     """The plan of a stack by its configuration, and what exists of it; raises ToolkitError like `prepare_spec`."""
-    spec = SpecProject(running_home().workspace.folder).stack(stack).spec_by(settings)
+    deployed = spec_as_deployed(stack)
+    spec = deployed or SpecProject(running_home().workspace.folder).stack(stack).spec_by(settings)
     with lasting_owner(stack, stack, settings.get(OWNER_KEY)) as owner:
-        return prepare_spec(spec, Instance(stack, owner))
+        return prepare_spec(spec, Instance(stack, owner), is_deployed=deployed is not None)
 
 
-def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
-    """The plan of a stack, and what exists of it; raises ToolkitError when the plan cannot be carried out."""
+def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> TopologyArgs:
+    """The plan of a stack, and what exists of it; raises ToolkitError when the plan cannot be carried out.
+
+    A spec that `is_deployed` has passed the checks of specs already.
+    """
     Locks(instance.stack, running_home()).require_no_rival(UPDATE)
     stack, absent = instance.stack, absent_hosts()
     engines = _engines(stack, spec, absent)
     rotations = rotation_phases.parse(running_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)
+    generation = begin_generation(stack, instance.owner, engines.values(), spec.model_dump_json() + rotations.model_dump_json())
     spec, states = with_images(spec, stack, engines, _states(spec, instance, engines), pulumi.log.info)
     state = joined(states)
-    _check(spec, stack, state.memory_bytes)
-    if spec.monitoring and spec.monitoring.alertmanager:
-        from topologies.monitoring.receiver_check import require_valid_receivers  # noqa: PLC0415 - slow, and few stacks have one
-
-        require_valid_receivers(stack, spec.monitoring.alertmanager)
+    if not is_deployed:
+        _check(spec, stack, state.memory_bytes)
     placed = _placement(spec, instance, state, absent)
     own = _own_engine(spec)
     states = _with_kept_data(spec, stack, states, engines, placed)
@@ -182,7 +185,21 @@ def prepare_spec(spec: Spec, instance: Instance) -> TopologyArgs:
     leaving = (*change.leaving, *change.temporary)
     engine = this_engine() if spec.hosts and spec.backup.needs_agent else {}
     images, present = _images_as_planned(plan, states, engines), present_endpoints(plan, state)
-    return TopologyArgs(plan, order, leaving, change.shards, rotations, tuple(sorted(absent)), present, engine, images, is_kept)
+    receivers = receivers_as_deployed(stack) if is_deployed and spec.monitoring else None
+    return TopologyArgs(
+        plan,
+        order,
+        leaving,
+        change.shards,
+        rotations,
+        tuple(sorted(absent)),
+        present,
+        engine,
+        images,
+        is_kept,
+        generation=generation,
+        receivers=receivers,
+    )
 
 
 def _require_fitting_data(
@@ -212,6 +229,10 @@ def _check(spec: Spec, stack: str, memory_bytes: int) -> None:
         raise InvalidInput(f"{STRICT} is set, and stack {stack} has warnings:", tuple(map(str, findings.warnings)))
     for warning in (*findings.warnings, *too_much_for(memory_bytes, spec)):
         pulumi.log.warn(str(warning))
+    if spec.monitoring and spec.monitoring.alertmanager:
+        from topologies.monitoring.receiver_check import require_valid_receivers  # noqa: PLC0415 - slow, and few stacks have one
+
+        require_valid_receivers(stack, spec.monitoring.alertmanager)
 
 
 def require_this_engine(address: str | None, source: str) -> None:

@@ -47,10 +47,10 @@ def created_by_program(home: PulumiStack, exported: Mapping[str, Any]) -> Create
     up, down = created_in_state(exported), kept.read_records(home)
     owners = {**{record.stack: record.owner for record in down}, **up.owners}
     engines = {*up.engines, *(engine for record in down for engine in record.engines)}
-    return Created(owners, sorted(engines)) if owners else _without_record(home)
+    return Created(owners, sorted(engines)) if owners else without_record(home)
 
 
-def _without_record(home: PulumiStack) -> Created:
+def without_record(home: PulumiStack) -> Created:
     """Stacks that an earlier release took down, by the volumes on this environment's engine. Their owner id is the proof."""
     if is_without_engine():
         return Created({}, [])

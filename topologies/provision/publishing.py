@@ -1,20 +1,24 @@
 """Points the outputs of a plain replication at its new primary, after a switchover.
 
-It edits Pulumi's state. An update would do the same, but also apply edits of the spec that nobody has asked for yet, and start
-the old primary; and after a takeover it may not be able to run at all.
+It edits Pulumi's state. An update would do the same, but also start the old primary; and
+after a takeover it may not be able to run at all.
 """
 
 import json
 from collections.abc import Mapping
+from copy import deepcopy
 from typing import Any
 
 from topologies.errors import CheckFailed
+from topologies.hosts.state_guard import StateGuard
 from topologies.plan.outputs import with_primary
-from topologies.provision.recovery import PRIMARY_TYPE
+from topologies.provision.recovery import CREDENTIALS_TYPE, PRIMARY_TYPE
 from topologies.pulumi_cli.state_file import SECRET, STACK_TYPE
+from topologies.stack.generation import Generation
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE, stacks_in_state
 from topologies.stack.stack import Stack
+from topologies.stack.state_resources import inputs_of, own_resources
 
 
 def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
@@ -23,7 +27,17 @@ def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
     state = stack.home.state
     if state["deployment"].get("pending_operations"):
         raise CheckFailed(f"an update of stack {stack} is running or was interrupted")
+    guard = StateGuard.of(stack)
+    state = _with_generation(state, stack.name, guard.require_current(name))
     stack.home.import_state(with_published_primary(state, inventory, name))
+    guard.save()
+
+
+def _with_generation(state: Mapping[str, Any], stack: str, generation: Generation) -> dict[str, Any]:
+    """A state from before the switchover is an older one: its `up` would hand the role back."""
+    changed = deepcopy(dict(state))
+    inputs_of(own_resources(changed, stack), CREDENTIALS_TYPE)["generation"] = str(generation)
+    return changed
 
 
 def with_published_primary(state: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:

@@ -20,6 +20,7 @@ from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
+from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.migration.release import give_up, require_complete_source
 from topologies.provision.bring_up import finish, take_over_settings
 from topologies.provision.program_stacks import created_by_program
@@ -58,6 +59,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
     home = stack.home
     with stack.locks.hold(UPDATE):
         if home.exists():
+            require_current_state(stack)
             take_over_settings(stack, lambda line: print(f"down: {line}"))
             require_no_other_context(_declared_engines(stack))
             state = recover(stack, keeps_data=data == "keep")
@@ -121,7 +123,8 @@ def _destroy_program(
     delete = shlex.join((PROGRAM, "down", "--data", "delete", "--project", str(project.folder), "--pulumi-stack", str(home.name)))
     require_no_other_context(addresses)
     engines = [docker_client(address) for address in addresses]
-    for stack in owners:
+    for stack, owner in owners.items():
+        StateGuard(home, stack.name, owner, engines).require_current()
         require_complete_source(stack.name)
         if data == "keep":
             _require_files(stack, delete)

@@ -39,6 +39,7 @@ from topologies.provision.primary import published_primary
 from topologies.security.acl_rules import user_names
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.servers.tls_handshake import fingerprint
+from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.inventory import NodeEntry
 from topologies.stack.program_state import COMPONENT_TYPE
@@ -134,7 +135,8 @@ class TopologyArgs:
     reached until they are replaced, as far as that is not where they are planned (existing_nodes.py).
     `agent_engine` is where the backup agent of a stack on several hosts runs. `has_kept_data` says that volumes without a
     container were used before. `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the
-    `kept_secrets` of that data.
+    `kept_secrets` of that data. `generation` is that of this update (`stack/generation.py`). `receivers` replace those of a spec
+    whose secrets are hidden.
     """
 
     plan: Plan
@@ -150,6 +152,8 @@ class TopologyArgs:
     pulumi_stack: str = ""
     settings: Deployed | None = None
     kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    generation: str = ""
+    receivers: MonitoringSettings | None = None
 
     def kept(self, *names: str) -> pulumi.Output[str] | None:
         """Some of the kept secrets as an input; None without any."""
@@ -220,7 +224,7 @@ class Topology(pulumi.ComponentResource):
         if plan.spec.monitoring is not None:
             from topologies.provision.monitoring import watch  # noqa: PLC0415 - slow, and not every stack is monitored
 
-            watch(plan, plan.spec.monitoring, base.hosts, self.inventory, passwords, convergence, self)
+            watch(plan, args.receivers or plan.spec.monitoring, base.hosts, self.inventory, passwords, convergence, self)
         self.credentials = pulumi.Output.secret(passwords)
         # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
         # After a failure it raises, and Pulumi keeps the stack's previous outputs.
@@ -364,6 +368,8 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
             "docker_hosts": {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
             "agent_engine": dict(args.agent_engine),
             "settings": args.settings and args.settings.model_dump_json(),
+            "spec": args.generation and plan.spec.model_dump_json(),
+            "generation": args.generation,
             "kept": args.kept("passwords", "valid", "logins"),
         },
         pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),

@@ -89,9 +89,12 @@ class PulumiStack:
             return None
         name = self.name.removeprefix(f"organization/{workspace.project_name}/")
         state = None if "/" in name else state_file.read_state(workspace.backend_folder, workspace.project_name, name)
-        if not (state and with_secrets):
-            return state
-        return state_file.decrypted(state, {**os.environ, **workspace.variables, **self.variables}, workspace.folder)
+        return self.decrypt(state) if state and with_secrets else state
+
+    def decrypt(self, state: Mapping[str, Any]) -> dict[str, Any] | None:
+        """Any exported state with its secrets in the clear; None unless it has the passphrase that is set."""
+        workspace = self.workspace
+        return state_file.decrypted(dict(state), {**os.environ, **workspace.variables, **self.variables}, workspace.folder)
 
     def _export(self, *options: str) -> dict[str, Any]:
         state: dict[str, Any] = json.loads(self.run("stack", "export", *options))

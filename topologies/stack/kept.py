@@ -44,6 +44,7 @@ class Kept(BaseModel, frozen=True):
     owner: str
     engines: tuple[str, ...]
     settings: str | None = None
+    generation: str | None = None
     logins: dict[str, Any] = {}
     secrets: dict[str, str] = {}
     secrets_provider: dict[str, str] = {}
@@ -65,6 +66,7 @@ def records_in_state(exported: Mapping[str, Any]) -> Iterator[tuple[Kept, bool]]
             owner=inventory["owner"],
             engines=tuple(host["docker"] for host in (inventory["spec"].get("hosts") or {}).values()) or (LOCAL_HOST,),
             settings=own[CREDENTIALS_TYPE]["inputs"].get("settings"),
+            generation=own[CREDENTIALS_TYPE]["inputs"].get("generation"),
             logins=own[CREDENTIALS_TYPE]["outputs"].get("logins") or {},
             secrets={name: value["ciphertext"] for name, value in sorted(outputs.items()) if value},
             secrets_provider=secrets_provider_settings(exported),
@@ -75,11 +77,12 @@ def records_in_state(exported: Mapping[str, Any]) -> Iterator[tuple[Kept, bool]]
 def types_in_state(home: PulumiStack, stack: str) -> frozenset[str]:
     """The types of the resources that a stack has in the state."""
     resources = (home.export().get("deployment") or {}).get("resources") or ()
-    parents = {resource["parent"] for resource in resources if _stack_of(resource) == stack}
+    parents = {resource["parent"] for resource in resources if stack_of(resource) == stack}
     return frozenset(resource["type"] for resource in resources if resource.get("parent") in parents)
 
 
-def _stack_of(resource: Mapping[str, Any]) -> str | None:
+def stack_of(resource: Mapping[str, Any]) -> str | None:
+    """The stack that a resource names; only its first and its last resource do."""
     if resource["type"] == CONVERGENCE_TYPE:
         return str(resource["outputs"]["inventory"]["stack"])
     return resource["inputs"].get("stack") if resource["type"] == CREDENTIALS_TYPE else None

@@ -172,7 +172,7 @@ class ProgramStack(Stack):
     def outputs(self) -> Mapping[str, Any]:
         return self.project.outputs().get(self.name, {})
 
-    def spec(self, changes: Changes | None = None) -> Spec:
+    def declared_spec(self, changes: Changes | None = None) -> Spec:
         overrides = {path: value for path, value in (changes or {}).items() if value is not None}
         # An inventory has every default, also of sections that a spec of its topology must not name.
         deployed = self.access().inventory.declared.model_dump(mode="json", exclude_defaults=True)

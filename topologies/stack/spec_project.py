@@ -171,7 +171,7 @@ class SpecStack(Stack):
         named = (self.settings() if settings is None else settings).get(SPEC_KEY)
         return (self.project.root / named if named else self.project.spec_folder / f"{self.name}.yaml").resolve()
 
-    def spec(self, changes: Changes | None = None) -> Spec:
+    def declared_spec(self, changes: Changes | None = None) -> Spec:
         return self.spec_by(self.settings(changes))
 
     def spec_by(self, settings: Mapping[str, str]) -> Spec:

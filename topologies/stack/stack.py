@@ -52,6 +52,7 @@ class Stack(ABC):
     def __init__(self, name: str, project: Project) -> None:
         self.name = name
         self.project = project
+        self.pinned_spec: Spec | None = None
 
     def __str__(self) -> str:
         return self.name
@@ -75,9 +76,13 @@ class Stack(ABC):
     def outputs(self) -> Mapping[str, Any]:
         """`inventory`, `credentials` and `connection`, as far as it has them."""
 
-    @abstractmethod
     def spec(self, changes: Changes | None = None) -> Spec:
-        """What the next update would deploy, after `changes`. Raises InvalidInput."""
+        """What the next update would deploy: the `declared_spec`, except within `pending_edits.as_deployed`."""
+        return self.pinned_spec or self.declared_spec(changes)
+
+    @abstractmethod
+    def declared_spec(self, changes: Changes | None = None) -> Spec:
+        """What `up` would deploy, after `changes`. Raises InvalidInput."""
 
     @abstractmethod
     def overrides(self) -> dict[str, str]:

@@ -66,6 +66,10 @@ class StackConfig:
         """This project's settings in it, without encrypted ones; none when there is no file."""
         return _settings_in(self.file)
 
+    def encrypted_settings(self) -> list[str]:
+        """Their names."""
+        return [name for name, value in _values_in(self.file).items() if _is_encrypted(value)]
+
     def template_settings(self) -> dict[str, str]:
         return _settings_in(self.template)
 
@@ -127,6 +131,12 @@ def secrets_provider_settings(exported: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _settings_in(target: Path) -> dict[str, str]:
+    """Pulumi gives the program a mapping or a list as JSON."""
+    plain = {key: value for key, value in _values_in(target).items() if not _is_encrypted(value)}
+    return {key: value if isinstance(value, str) else json.dumps(value) for key, value in plain.items()}
+
+
+def _values_in(target: Path) -> dict[str, Any]:
     if not target.exists():
         return {}
     try:
@@ -138,9 +148,7 @@ def _settings_in(target: Path) -> dict[str, str]:
     if not isinstance(config, Mapping):
         raise InvalidInput(f"{target} is not a stack's configuration; delete it, and `redis-topologies up` makes a new one")
     prefix = f"{PROJECT}:"
-    own = {key.removeprefix(prefix): value for key, value in config.items() if key.startswith(prefix)}
-    # Pulumi gives the program a mapping or a list as JSON.
-    return {key: value if isinstance(value, str) else json.dumps(value) for key, value in own.items() if not _is_encrypted(value)}
+    return {key.removeprefix(prefix): value for key, value in config.items() if key.startswith(prefix)}
 
 
 def _is_encrypted(value: Any) -> bool:

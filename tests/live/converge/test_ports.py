@@ -50,6 +50,8 @@ def test_the_only_copy_in_memory_is_not_given_up_for_other_ports_or_limits_or_a_
         stack.up().failed().says("keep their addresses")
         assert not lost(access, written)
         stack.pulumi("stack", "rm", "--force", "--yes", "--preserve-config", "--stack", stack.name).ok()
+        stack.script("up").failed(ExitCode.MISSED).says("state is older")
+        (stack.folder / "passphrase").write_text("one that does not open the stack's copy of its state")
         for name in ("up", "down"):
             stack.script(name).failed(ExitCode.MISSED).says("node-1 has keys in memory alone", "Nothing was removed")
         assert not lost(access, written)

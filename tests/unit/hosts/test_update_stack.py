@@ -18,7 +18,7 @@ from topologies.stack.stack import Stack
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abcd", start=1)}
 PREFIX = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$pulumi:providers:docker"
-STATE = {"deployment": {"resources": [{"urn": f"{PREFIX}::host-{name}"} for name in HOSTS]}}
+STATE = {"deployment": {"resources": [{"urn": f"{PREFIX}::host-{name}", "type": "pulumi:providers:docker"} for name in HOSTS]}}
 
 
 def silent(names: Collection[str]) -> dict[str, Unreachable]:
@@ -34,6 +34,7 @@ def calls(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 case "$1 $2" in
 "stack output") cat {tmp_path}/outputs ;;
 "stack export") echo '{json.dumps(STATE)}' ;;
+"stack tag") echo {{}} ;;
 *) echo "${absent_hosts.VARIABLE}: $*" > {noted} ;;
 esac
 """
@@ -42,6 +43,7 @@ esac
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     monkeypatch.setenv(absent_hosts.VARIABLE, "")
+    monkeypatch.setattr(module, "require_current_state", lambda _: None)
     return noted
 
 

@@ -9,23 +9,31 @@ import pytest
 
 from tests.unit.observations import blank, formed, inventory_of, observed, primary, replica, silent
 from tests.unit.projects import checkout
+from tests.unit.states import state_of
 from topologies.errors import InvalidInput, Unreachable
 from topologies.health.observation import NodeState
 from topologies.provision import host_changes
 from topologies.provision.host_changes import without, without_copy
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
-from topologies.stack import absent_hosts
+from topologies.stack import absent_hosts, pending_edits
+from topologies.stack.deployed_spec import edited_fields
 from topologies.stack.inventory import Inventory
 
 PREFIX = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$"
 CONTAINER = "docker:index/container:Container"
 
 
+@pytest.fixture(autouse=True)
+def current_state(monkeypatch):
+    monkeypatch.setattr(host_changes, "require_current_state", lambda _: None)
+    monkeypatch.setattr(pending_edits, "take_over_settings", lambda _: None)
+
+
 def made(kind: str, name: str, host: str = "", needs: tuple[str, ...] = ()) -> dict[str, Any]:
     provider = {"provider": f"{PREFIX}pulumi:providers:docker::host-{host}::id"} if host else {}
     mentions = {"dependencies": list(needs), "propertyDependencies": {"x": list(needs), "y": None}}
-    return {"urn": f"{PREFIX}{kind}::{name}", **mentions, **provider}
+    return {"urn": f"{PREFIX}{kind}::{name}", "type": kind, **mentions, **provider}
 
 
 def test_the_state_forgets_a_host_and_keeps_the_others() -> None:
@@ -74,6 +82,24 @@ def test_a_host_that_cannot_be_emptied_now_is_not_noted_as_drained(
 
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
+
+
+@pytest.mark.parametrize("topology", ["sentinel", "cluster"])
+def test_a_host_is_drained_and_resumed_without_the_edits_of_the_spec(topology, monkeypatch, tmp_path):
+    fields = {"topology": topology, "tls": "required", "hosts": {**HOSTS, "d": {"docker": "ssh://d", "address": "10.0.0.4"}}}
+    specs, overrides = [Spec.model_validate({**fields, "users": {"reports": "+get"}})], {}
+    stack = checkout(tmp_path).stack("shop")
+    fields["hosts"]["d"]["docker"] = "ssh://another"
+    stack.spec_file().write_text(json.dumps(fields))
+    monkeypatch.setattr(stack.home, "export", lambda: state_of(spec=specs[-1]))
+    monkeypatch.setattr(stack, "override", overrides.update)
+    monkeypatch.setattr(stack, "overrides", lambda: {path: value for path, value in overrides.items() if value})
+    monkeypatch.setattr(host_changes, "bring_up", lambda _: specs.append(stack.spec()))
+    for name in ("clients_or_errors", "docker_client", "require_no_old_copies"):
+        monkeypatch.setattr(host_changes, name, lambda *_: {})
+    host_changes.drain(stack, "d")
+    host_changes.resume(stack, "d")
+    assert [edited_fields(specs[0], spec) for spec in specs[1:]] == [["hosts.d.drained"], ["hosts.d.docker"]]
 
 
 def only_there(host: str, topology: str, states: Callable[[Inventory], dict[str, NodeState]], **fields: Any) -> list[str]:

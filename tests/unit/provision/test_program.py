@@ -34,6 +34,7 @@ def planned(monkeypatch: pytest.MonkeyPatch, stack: str, spec: Spec, *found: Eng
     monkeypatch.setattr(program, "lasting_owner", lambda *_: nullcontext("0123456789ab"))
     monkeypatch.setattr(program, "clients_of", lambda hosts: {name: states[name] for name in hosts or [LOCAL_HOST]})
     monkeypatch.setattr(program, "read_state", lambda client, *_: client)
+    monkeypatch.setattr(program, "begin_generation", lambda *_: "")
     monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
     monkeypatch.setattr(program, "replaced_containers", stop)
     with pytest.raises(Planned):

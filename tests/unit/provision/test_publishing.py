@@ -59,6 +59,7 @@ def test_what_was_written_to_the_state_during_the_switchover_stays(monkeypatch, 
     project, backend = program(tmp_path), [state_of([(cache, "node-1"), (queue, "node-1")])]
     monkeypatch.setattr(project.home, "run", lambda *_, **__: json.dumps(backend[-1]))
     monkeypatch.setattr(project.home, "import_state", backend.append)
+    monkeypatch.setattr("topologies.hosts.state_guard.answering_engines", lambda _: [])
     stack = project.stack("cache")
     backend.append(state_of([(cache, "node-1"), (queue, "node-2")]))
     publish_primary(stack, inventory_of(cache), "node-3")

@@ -95,6 +95,8 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     monkeypatch.setattr(recovery, "docker_client", lambda host: made if host == "local" else None)
     monkeypatch.setattr(PulumiStack, "exists", lambda _: False)
     monkeypatch.setattr(module, "require_complete_source", lambda _: None)
+    monkeypatch.setattr(module, "require_current_state", lambda _: None)
+    monkeypatch.setattr(module.StateGuard, "require_current", lambda _: None)
     monkeypatch.setattr(module, "take_over_settings", lambda *_: None)
     monkeypatch.setattr(kept, "keep", lambda _: None)
     monkeypatch.setattr(kept, "read_records", lambda _: [])

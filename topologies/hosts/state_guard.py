@@ -1,0 +1,167 @@
+"""Keeps an older copy of Pulumi's state from undoing what runs, and brings such a state up to date from the Docker hosts."""
+
+import sys
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+
+import docker
+from docker.errors import DockerException
+
+from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
+from topologies.hosts.docker_client import clients_or_errors
+from topologies.hosts.state_on_host import StateOnHost
+from topologies.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.pulumi_cli.state_file import revealed
+from topologies.security.password_generations import password_hash
+from topologies.spec.fields.stack import HostSpec
+from topologies.stack.absent_hosts import absent_hosts
+from topologies.stack.deployed_spec import deployed_spec
+from topologies.stack.generation import Generation
+from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE, read_record
+from topologies.stack.program_project import SavedStack
+from topologies.stack.stack import Stack
+from topologies.stack.state_copy import StateCopy
+from topologies.stack.state_resources import State, outputs_of, own_resources, resources_in
+
+
+class OlderState(CheckFailed):
+    """The stack was changed after Pulumi's state was written."""
+
+
+class StateGuard:
+    """Compares the state in `home` with the copies on `engines`: those of the stack's Docker hosts that answer."""
+
+    def __init__(self, home: PulumiStack, stack: str, owner: str, engines: Iterable[docker.DockerClient]) -> None:
+        self._home, self._stack, self._owner, self._engines = home, stack, owner, tuple(engines)
+
+    @classmethod
+    def of(cls, stack: Stack, owner: str | None = None) -> "StateGuard":
+        """The spec may know hosts and addresses that an older state does not."""
+        deployed = deployed_spec(_export(stack.home), stack.name)
+        hosts = dict(deployed.hosts) if deployed else {}
+        if hosts or not deployed:
+            with suppress(InvalidInput, Unreachable):  # no spec file, or a program's stack that is not up
+                hosts |= stack.spec().hosts
+        present = {name: host for name, host in hosts.items() if name not in absent_hosts(stack.home)}
+        return cls(stack.home, stack.name, owner or stack.owner, answering_engines(present))
+
+    def require_current(self, change: str = "") -> Generation:
+        """Returns the generation for an update that deploys `change`. Raises OlderState."""
+        hosts, copies, local = self._look()
+        if not self._is_older(hosts, copies, local):
+            return local.generation.following([copy.generation for copy in copies], change)
+        newest = self._newest(hosts, copies)
+        raise OlderState(
+            f"Pulumi's state is older than stack {self._stack}, which was last changed at {newest.written:%Y-%m-%d %H:%M %Z}. "
+            "Using it could bring back revoked passwords or remove nodes, so nothing was changed. "
+            f"`redis-topologies recover --stack {self._stack}` takes the current state from the stack, and restarts nothing"
+        )
+
+    def catch_up(self) -> StateCopy | None:
+        """Replace an older state with the newest copy, and return that. Raises OlderState when no copy fits the nodes."""
+        hosts, copies, local = self._look()
+        if not self._is_older(hosts, copies, local):
+            return None
+        newest = self._newest(hosts, copies)
+        if not (exported := _export(self._home)):
+            self._home.run("stack", "select", "--create")
+        self._home.import_state(newest.merged_into(self._home.unlock() if resources_in(exported) else {}))
+        return newest
+
+    def save(self) -> None:
+        """After an update, even a failed one: give the state to each host whose copy is outdated.
+
+        A failure is only a warning, because the update has happened.
+        """
+        self._home.forget()
+        try:
+            hosts, copies, local = self._look()
+            if local.generation.number and not self._is_older(hosts, copies, local):
+                for host in hosts:
+                    if not (host.copy and host.copy.content == local.content):
+                        host.write(local)
+        except (ToolkitError, DockerException) as error:
+            print(f"warning: stack {self._stack} has no copy of its current state until the next `up`: {error}", file=sys.stderr)
+
+    def save_beside_data(self) -> None:
+        """Before the stack goes down."""
+        hosts, _, local = self._look()
+        for host in hosts:
+            host.write(local, beside_data=True)
+
+    def _look(self) -> tuple[list[StateOnHost], list[StateCopy], StateCopy]:
+        """The hosts are read first: an update that ends meanwhile must not make the state look older."""
+        hosts = [StateOnHost(client, self._stack, self._owner) for client in self._engines]
+        copies = sorted((host.copy for host in hosts if host.copy), key=lambda copy: (copy.generation.number, copy.written))
+        return hosts, copies, StateCopy.of(_export(self._home), self._stack)
+
+    def _is_older(self, hosts: Sequence[StateOnHost], copies: Sequence[StateCopy], local: StateCopy) -> bool:
+        generations = [copy.generation for copy in copies]
+        if not local.resources:
+            return bool(copies) and self._is_empty_state_older(hosts, copies)
+        if copies and local.content == copies[-1].content:
+            return False
+        # An earlier release writes no generation, also when it runs after this one.
+        if copies and (
+            local.generation.is_behind(generations) if local.generation.number else local.written < copies[-1].written
+        ):
+            return True
+        try:
+            return bool(hosts) and self._has_revoked_passwords(hosts, self._home.state)
+        except NoPassphrase:  # it was typed at Pulumi's prompt, so the generation alone decides
+            return False
+
+    def _is_empty_state_older(self, hosts: Sequence[StateOnHost], copies: Sequence[StateCopy]) -> bool:
+        """Whoever has given up the passphrase, or the record of a stack that is down, starts again with new passwords."""
+        record = read_record(self._home, self._stack) if _export(self._home) else None
+        if record and record.generation:
+            return Generation.parse(record.generation).is_behind([copy.generation for copy in copies])
+        newest = copies[-1]
+        return any(host.has_nodes for host in hosts) and (
+            newest.secrets_provider.get("type") != "passphrase" or self._home.decrypt(newest.state) is not None
+        )
+
+    def _has_revoked_passwords(self, hosts: Sequence[StateOnHost], decrypted: State) -> bool:
+        """Tells an older state without any copy, and the state of a former stack with the same name."""
+        resources = own_resources(decrypted, self._stack)
+        if not outputs_of(resources, CONVERGENCE_TYPE):  # its passwords may not have reached the hosts yet
+            return False
+        passwords = revealed(outputs_of(resources, CREDENTIALS_TYPE)["passwords"])
+        return any(_is_revoked(user, password, hosts) for user, password in passwords.items())
+
+    def _newest(self, hosts: Sequence[StateOnHost], copies: Sequence[StateCopy]) -> StateCopy:
+        if copies and not self._has_revoked_passwords(hosts, self._home.decrypt(copies[-1].state) or {}):
+            return copies[-1]
+        raise OlderState(
+            f"Pulumi's state is older than stack {self._stack}: it has passwords that were revoked, so nothing was changed. The "
+            "stack has no copy of its current state, so put the newer one back. If that is lost, run `redis-topologies pulumi "
+            f"stack rm --force --preserve-config {self._home.name}`, then `up`: the data stays, but nodes restart with new "
+            "passwords"
+        )
+
+
+def require_current_state(stack: Stack) -> None:
+    """Raises OlderState. Saved outputs have no state to compare."""
+    if not isinstance(stack, SavedStack):
+        StateGuard.of(stack).require_current()
+
+
+def answering_engines(hosts: Mapping[str, HostSpec]) -> list[docker.DockerClient]:
+    """Nothing can be changed on the others, and whoever needs them reports them."""
+    try:
+        return [client for client in clients_or_errors(hosts).values() if not isinstance(client, Unreachable)]
+    except Unreachable:
+        return []
+
+
+def _is_revoked(user: str, password: str, hosts: Sequence[StateOnHost]) -> bool:
+    accepted = {digest for host in hosts for digest in host.accepted_passwords.get(user, ())}
+    return bool(accepted) and password_hash(password) not in accepted
+
+
+def _export(home: PulumiStack) -> State:
+    try:
+        return home.export()
+    except NoStack:
+        return {}
