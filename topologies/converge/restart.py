@@ -4,7 +4,7 @@ Which nodes still have an old value is asked of the servers each time, so an int
 """
 
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from topologies.converge.data_files import save_changes
 from topologies.converge.hand_back import hand_back
@@ -17,16 +17,23 @@ from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, NodeEntry
 from topologies.switchover import switchover
 
 
-def restart_in_place(access: Access, fleet: Fleet, waiting: Mapping[str, tuple[str, ...]], report: Report) -> list[str]:
+def restart_in_place(
+    access: Access,
+    fleet: Fleet,
+    waiting: Mapping[str, tuple[str, ...]],
+    report: Report,
+    restart: Callable[[NodeEntry], None] | None = None,
+) -> list[str]:
     """Restart the nodes of `waiting` (node -> parameters that wait for it); returns one line for each.
 
     Replicas first, then each primary after a switchover, never before all others are in sync. The primary of a plain
-    replication gets its role back. Raises CheckFailed when anything goes wrong;
-    nodes that were not restarted yet keep running.
+    replication gets its role back. `restart` stands in for `docker restart`.
+
+    Raises CheckFailed when anything goes wrong; nodes that were not restarted yet keep running.
     """
     inventory = access.inventory
     containers = Containers(inventory)
@@ -49,11 +56,11 @@ def restart_in_place(access: Access, fleet: Fleet, waiting: Mapping[str, tuple[s
         alone = "" if inventory.replicas else "; it has no replica, so its keys are not served meanwhile"
         report(f"{name} restarts for {', '.join(left[name])}{alone} ({len(waiting) - len(left) + 1} of {len(waiting)})")
         began = time.monotonic()
-        containers.restart(entry)
+        (restart or containers.restart)(entry)
         parameters = left.pop(name)
         _await_back(fleet, containers, name, left, report)
         done.append(
-            f"{', '.join(parameters)} taken over by {name}, in sync again {time.monotonic() - began:.1f} s after its stop"
+            f"{name} has restarted for {', '.join(parameters)}, in sync again {time.monotonic() - began:.1f} s after its stop"
         )
         report(done[-1])
     if problem := await_agreement(fleet, containers, report):

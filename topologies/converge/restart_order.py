@@ -7,6 +7,7 @@ from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shards
 from topologies.health.verdict import node_health
+from topologies.plan.stop_order import stop_order
 from topologies.stack.inventory import Inventory
 
 
@@ -116,16 +117,10 @@ def _cannot_write_log(state: NodeState) -> bool:
 
 
 def next_to_stop(observation: Observation, inventory: Inventory, names: Collection[str]) -> str:
-    """Of `names`, the node to stop first: those that are down, then replicas, then primaries, each in order of shards.
-
-    So each shard changes its primary once, to a node that has been restarted already.
-    """
-
-    def rank(name: str) -> tuple[int, int, int]:
-        state, entry = observation.of(name), inventory.node(name)
-        return (0 if not state.reachable else 2 if state.is_primary else 1), entry.shard, entry.member
-
-    return min(names, key=rank)
+    """Of `names`, the node to stop first."""
+    primaries = [name for name in names if observation.of(name).is_primary]
+    silent = [name for name in names if not observation.of(name).reachable]
+    return stop_order([node for node in inventory.nodes if node.name in names], primaries, silent)[0].name
 
 
 def is_copying(observation: Observation) -> bool:

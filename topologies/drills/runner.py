@@ -206,7 +206,7 @@ class DrillRunner:
             self._lanes += len(load.shard_of_lane)
             self._start_history(load, history)
             scene = Scene(
-                containers, access, request.in_network, tuple(roles.primaries.values()),
+                containers, access, request.in_network,
                 lambda shard: steady_state.probe_key(shard, slots, run_id), self._report_progress, load.renew_logins,
                 request.power, has_host_clients=request.command is not None,
             )  # fmt: skip

@@ -11,6 +11,7 @@ from typing import Literal
 from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.placement import Place, place_nodes
+from topologies.plan.stop_order import stop_order
 from topologies.spec.engine_candidates import built_image
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import LimitsSpec, Spec
@@ -167,9 +168,9 @@ class Plan:
 
     @property
     def replacement_order(self) -> tuple[PlannedNode, ...]:
-        """The order in which running nodes are replaced, one at a time: replicas (as provisioned) before primaries, so that each
-        shard has one switchover; in a cluster, never two of a shard in succession; sentinels last."""
-        return (*sorted(self.data_nodes, key=lambda node: (-node.member, node.shard)), *self.sentinels)
+        """The order in which nodes are replaced while they have the roles that they were provisioned with."""
+        newest_first = sorted(self.data_nodes, key=lambda node: -node.member)
+        return stop_order([*newest_first, *self.sentinels], [node.name for node in self.primaries])
 
     @property
     def primaries(self) -> tuple[PlannedNode, ...]:

@@ -4,6 +4,7 @@ from collections import Counter
 
 from topologies.hosts.engine_state import EngineState
 from topologies.plan.nodes import MODULES_LABEL, Plan, PlannedNode
+from topologies.plan.stop_order import stop_order
 from topologies.provision.existing_nodes import ShapeChange
 
 
@@ -17,10 +18,7 @@ def replaced_containers(plan: Plan, state: EngineState) -> frozenset[str]:
 def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
     """Existing containers, the first to be replaced first.
 
-    1. Containers that do not run, or whose image differs from that of most others (a failed replacement): nothing is lost.
-    2. Replicas, then primaries, by their current role where it is known, so that each shard hands over once, to a new node.
-       Neighbours belong to different shards as far as possible.
-    3. Sentinels.
+    One has failed if it does not run, or if its image differs from that of most others. Current roles count where they are known.
     """
     found = {container.name: container for container in state.containers}
     nodes = [node for node in plan.replacement_order if node.container in found]
@@ -31,18 +29,8 @@ def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
     def is_primary(node: PlannedNode) -> bool:
         return node.container in state.primaries if state.primaries else node.role == "primary"
 
-    counts: Counter[tuple[int, bool]] = Counter()
-    rounds: dict[str, int] = {}
-    for node in nodes:
-        rounds[node.name] = counts[node.shard, is_primary(node)]
-        counts[node.shard, is_primary(node)] += 1
-
-    def key(node: PlannedNode) -> tuple[bool, bool, bool, int, int]:
-        container = found[node.container]
-        has_failed = not container.running or image_of[node.container] != common
-        return not has_failed, node.is_sentinel, is_primary(node), rounds[node.name], node.shard
-
-    return tuple(node.container for node in sorted(nodes, key=key))
+    failed = [node.name for node in nodes if not found[node.container].running or image_of[node.container] != common]
+    return tuple(node.container for node in stop_order(nodes, [node.name for node in nodes if is_primary(node)], failed))
 
 
 def joining_problem(change: ShapeChange, state: EngineState) -> str | None:

@@ -17,12 +17,13 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.network import Partition, SlowLink
 from topologies.drills.faults.planned_change import Reshard
 from topologies.drills.faults.process import Hang, KillAndKeepDown
-from topologies.drills.faults.rolling_restart import RollingRestart
+from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.endpoint.probe import endpoint_problems
 from topologies.errors import ToolkitError, UsageError
 from topologies.health.observation import Observation, look, observe
 from topologies.health.problems import shape_problems
+from topologies.plan.stop_order import stop_order
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
@@ -94,7 +95,7 @@ class ActiveFaults:
         if self._away:
             raise UsageError("a restart ends when all nodes are healthy; call wait_until_healthy() first")
         targets, primaries = self.choose(target, key), tuple(self._roles.primaries.values())
-        return self._inject(RollingRestart(self._containers, targets, primaries, self._problem, log.info))
+        return self._inject(DockerRestart(self._containers, stop_order(targets, primaries), self._problem))
 
     def switchover(self, key: Key) -> str:
         shard = self._shard_of(key)

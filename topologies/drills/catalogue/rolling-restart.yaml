@@ -1,5 +1,5 @@
 title: All nodes, one after the other
-description: docker stop and start of every node, replicas before primaries, each when the stack is well again after the last.
+description: Every node is restarted as `up` does it, replicas first and each primary after a switchover, while all others are in sync.
 kind: stop
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rolling-restart, target: all}

@@ -4,7 +4,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from topologies.drills import steady_state
 from topologies.drills.definition import Drill, FaultPlan
 from topologies.drills.faults.accidental_flush import Flush
 from topologies.drills.faults.containers import StackContainers
@@ -33,15 +32,13 @@ Targets = Sequence[NodeEntry]
 class Scene:
     """What faults need to know about the drill. `clients_in_network`: clients run in the stack's network, not on this machine.
 
-    `primaries` are the nodes that are primary now; `probe_keys` is a key in each shard that no client uses. `renew_logins` gives
-    the clients new passwords and certificates, which each uses from a random moment within so many seconds. `power` switches
-    Docker hosts off and on.
+    `probe_keys` is a key in each shard that no client uses. `renew_logins` gives the clients new passwords and certificates,
+    which each uses from a random moment within so many seconds. `power` switches Docker hosts off and on.
     """
 
     containers: StackContainers
     access: Access
     clients_in_network: bool
-    primaries: tuple[str, ...]
     probe_keys: Callable[[int], str]
     report_progress: Callable[[str], None]
     renew_logins: Callable[[Access, float], None]
@@ -75,12 +72,6 @@ def _partition(scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
     return Partition(scene.containers, [*targets, *clients], _other_side(scene, targets), plan.direction)
 
 
-def _rolling_restart(scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
-    return RollingRestart(
-        scene.containers, targets, scene.primaries, lambda: steady_state.find_problem(scene.access), scene.report_progress
-    )
-
-
 def _rotate(rotation: type[Rotate], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
     return rotation(scene.containers, targets, scene.access, plan.grace_seconds, scene.renew_logins, scene.report_progress)
 
@@ -103,7 +94,9 @@ FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     "hang": lambda scene, _plan, targets: Hang(scene.containers, targets),
     "stop": lambda scene, _plan, targets: Stop(scene.containers, targets),
     "remove": lambda scene, _plan, targets: RemoveNode(scene.containers, targets, scene.access),
-    "rolling-restart": _rolling_restart,
+    "rolling-restart": lambda scene, _plan, targets: RollingRestart(
+        scene.containers, targets, scene.access, scene.report_progress
+    ),
     "partition": _partition,
     "flapping": lambda scene, plan, targets: FlappingLink(scene.containers, targets, _other_side(scene, targets), plan.times),
     "loss": lambda scene, plan, targets: PacketLoss(scene.containers, targets, plan.share),

@@ -3,7 +3,6 @@
 import random
 
 from tests.unit.drills.stacks import inventory
-from topologies.drills.faults.rolling_restart import restart_order
 from topologies.drills.faults.targets import Roles, choose_targets
 
 CHANCE = random.Random(5)  # noqa: S311 - choices that repeat
@@ -27,14 +26,3 @@ def test_a_shard_as_a_target_is_all_of_its_nodes_and_no_sentinel() -> None:
     assert len(found) == 2
     found = choose_targets("shard", Roles(sentinel, {1: "node-1"}), CHANCE)
     assert [node.name for node in found] == ["node-1", "node-2", "node-3"]
-
-
-def test_a_rolling_restart_takes_sentinels_then_replicas_and_the_current_primaries_last() -> None:
-    nodes = inventory("sentinel").nodes
-    order = [entry.name for entry in restart_order(nodes[::-1], ["node-2"])]
-    assert order == ["sentinel-3", "sentinel-2", "sentinel-1", "node-3", "node-1", "node-2"]
-
-
-def test_a_rolling_restart_of_a_cluster_changes_each_primary_once() -> None:
-    order = [entry.name for entry in restart_order(inventory("cluster").nodes, ["node-1-2", "node-2-1", "node-3-1"])]
-    assert order == ["node-1-1", "node-2-2", "node-3-2", "node-1-2", "node-2-1", "node-3-1"]
