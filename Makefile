@@ -20,7 +20,7 @@ RESTART := tests/live/hosts/test_engine_restart.py
 SLOW := $(LIVE) --ignore $(RESTART) tests/live tests/drills
 
 .PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify check test test-live test-full \
-	test-rotation soak bench lint docs
+	test-release test-rotation soak bench lint docs
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -73,18 +73,21 @@ test: ## make check, then every topology, backup, restore, failover and drills o
 	@$(MAKE) check
 	@echo "make check has passed. The live tests take about 4 minutes. On a new machine, building the images comes first (2 minutes)," \
 		"and so does building Pulumi if it cannot be downloaded (10 to 25 minutes)."
-	@$(SETUP) redis-8.0 client; $(ENV); $(LIVE) tests/smoke $$ARGS
+	@$(SETUP) default client; $(ENV); $(LIVE) tests/smoke $$ARGS
 
 test-live: ## The wider live suite; it restarts the Docker engine if no other containers run
-	@$(SETUP) redis-8.0 client; $(EXAMPLES); $(ENV); $(SLOW) $$ARGS; pytest -q $(RESTART)
+	@$(SETUP) default redis-8.0 client; $(EXAMPLES); $(ENV); $(SLOW) $$ARGS; pytest -q $(RESTART)
 
 test-full: ## Everything: all engines, repetitions, kills at random instants. PART=2/N runs the second of N equal parts
 	@if [[ "$${PART:-1/1}" = 1/* ]]; then $(MAKE) test ARGS=; fi
 	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --part "$${PART:-1/1}" $$ARGS; \
 		if [[ "$${PART:-1/1}" = 1/* ]]; then pytest -q $(RESTART); fi
 
-test-rotation: ## At most 10 minutes of the slower tests that are known to pass, chosen by the commit
-	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --rotation "$$(git rev-parse HEAD)" $$ARGS
+test-release: ## The condition of a release: make test, every drill, the main path of every command; continues after a stop
+	@$(SETUP) all; $(ENV); exec python -m tests.release.run
+
+test-rotation: ## One step of make test-release, chosen by the commit
+	@$(SETUP) all; $(ENV); python -m tests.release.run --rotation $$ARGS
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]
 	@$(SETUP) all; $(ENV); python -m tests.soak.run $${HOURS:+--hours "$$HOURS"} $${SEED:+--seed "$$SEED"} $${SPEC:+--spec "$$SPEC"} $$ARGS

@@ -15,6 +15,8 @@ import pytest
 
 from tests import parts
 from tests.turns import take_turn
+from topologies.hosts.images.image_build import find_micromamba
+from topologies.spec.engine_candidates import BUILD_IMAGES, DEFAULT_ENGINES
 
 pytest_plugins = ["topologies.testing.pytest_plugin"]
 
@@ -24,8 +26,6 @@ STACK_NOTES = "t-*.note.json"
 """Each throw-away stack has such a file in .stacks/ while its test runs; see tests/live/sweep.py."""
 TLS_MODE = "TEST_TLS"
 """Environment variable with the encryption of throw-away stacks whose test does not set it."""
-LIVE_ENGINES = {"REDIS_TOPOLOGIES_DEFAULT_ENGINES": "redis-8.0,valkey-8.1", "REDIS_TOPOLOGIES_BUILD_IMAGES": "1"}
-"""Live stacks get the same engines and images on every machine, with or without a registry or micromamba."""
 FIGURE = "figure"
 """Key of a measured figure among a test's properties; shown at the end of a run, also of one with several workers."""
 
@@ -38,13 +38,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--tls", action="store_true", help="let throw-away stacks use `tls: required` where a test does not say otherwise"
     )
     group.addoption("--keep-failed", action="store_true", help="leave the stacks of failed live tests standing")
-    parts.add_options(group)
+    group.addoption("--part", metavar="K/N", default="1/1", help="run the K-th of N parts of about equal length")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.pluginmanager.register(parts.Parts(config))
-    for name, value in LIVE_ENGINES.items():
-        os.environ.setdefault(name, value)
+    parts.parse_part(config.getoption("--part"))  # a worker could not report the error
+    if find_micromamba():  # then every tested engine can be built, and no test depends on a registry
+        os.environ.setdefault(BUILD_IMAGES, "1")
     if config.getoption("--tls"):
         os.environ[TLS_MODE] = "required"
     # A shell that starts pytest in the background makes it ignore Ctrl-C, and everything that tests start and interrupt, too.
@@ -70,7 +70,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         if TESTS / "drills" in item.path.parents:  # every drill judges times
             item.add_marker(pytest.mark.timed)
     is_full = config.getoption("--full")
-    kept = {item for item in items if applies(item) and (is_full or item.get_closest_marker("full") is None)}
+    wanted = [item for item in items if applies(item) and (is_full or item.get_closest_marker("full") is None)]
+    kept = set(parts.part_of(wanted, config.getoption("--part")))
     config.hook.pytest_deselected(items=[item for item in items if item not in kept])
     items[:] = [item for item in items if item in kept]
 
@@ -101,8 +102,8 @@ def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: p
 
     if not is_live(request.node):
         monkeypatch.setattr(socket.socket, "connect", connect_locally)
-        for name in LIVE_ENGINES:
-            monkeypatch.delenv(name)
+        for name in (BUILD_IMAGES, DEFAULT_ENGINES):
+            monkeypatch.delenv(name, raising=False)
 
 
 @pytest.hookimpl(wrapper=True)

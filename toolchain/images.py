@@ -10,13 +10,19 @@ from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.image_build import find_micromamba
 from topologies.hosts.images.image_recipes import HELPERS, recipe_of
 from topologies.hosts.images.provide import inspect_image, provide_image, renew_image
-from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image
+from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image, candidate_releases
 from topologies.spec.engine_versions import TESTED
+from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.host_names import LOCAL_HOST
 
 
 def images_of(name: str) -> list[str]:
-    """`all` is every helper, and every tested engine that this machine can build. Raises UsageError."""
+    """`all` is every helper, and every tested engine that this machine can build.
+
+    `default` is the engine of a new stack, if this machine can build it. Raises UsageError.
+    """
+    if name == "default":
+        return [built_image(candidate_releases(EngineSpec())[0])] if find_micromamba() else []
     if name == "all":
         return [*HELPERS, *(built_image(server) for server in TESTED if server.debian_suite or find_micromamba())]
     helpers = {recipe.kind: image for image, recipe in HELPERS.items()}

@@ -11,7 +11,7 @@ jobs:
     timeout-minutes: 120
     strategy:
       fail-fast: false
-      matrix:  # 8 × 8 parts, so that each stays within 20 minutes
+      matrix:  # 8 × 8 parts
         row: [1, 2, 3, 4, 5, 6, 7, 8]
         column: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:

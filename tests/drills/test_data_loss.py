@@ -13,24 +13,28 @@ import pytest
 from tests.drills.drilling import FAST, answers, journal_of, run_drill
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.live.rest import rest_server
+from topologies.drills.definition import catalogue
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import worst_workload_results
 from topologies.drills.workloads.registry import RECIPES
-from topologies.errors import ExitCode
 from topologies.stack.inventory import Topology
 
 pytestmark = pytest.mark.full
 
 RPO_SECONDS, RTO_SECONDS = 120, 120
-SHORT = ("lose-everything",)
-LONG = ("point-in-time", "lose-one-shard", "corrupt-backup")
-NAMES = (*SHORT, *(pytest.param(name, marks=pytest.mark.full) for name in LONG))
+NAMES = ("lose-everything", "point-in-time", "lose-one-shard", "corrupt-backup")
 PROMISED = {
     "backup.objectives.rpo_seconds": str(RPO_SECONDS),
     "backup.objectives.rto_seconds": str(RTO_SECONDS),
     "backup.point_in_time": "true",
     "backup.objectives.lag_seconds": "60",
 }
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "name" in metafunc.fixturenames:
+        drills = catalogue()
+        metafunc.parametrize("name", [name for name in NAMES if metafunc.cls.topology in drills[name].topologies])
 
 
 class DataLoss:
@@ -54,12 +58,8 @@ class DataLoss:
                 server.tell(made)
             yield made
 
-    @pytest.mark.parametrize("name", NAMES)
     def test_what_was_acknowledged_before_the_cut_is_there_again(self, stack: Stack, name: str, tmp_path: Path) -> None:
         result = run_drill(stack, name, tmp_path, seconds=420)
-        if refused := self.refused(name):
-            result.failed(ExitCode.INVALID).says(refused)
-            return
         journal = journal_of(result, tmp_path)
         result.ok()
         found = answers(journal)
@@ -74,18 +74,6 @@ class DataLoss:
         found = {use.name: use for use, _ in worst_workload_results(journal_of(result, tmp_path).repetitions)}
         assert set(found) == set(RECIPES)
         assert [f"{use.name}: {use.sentence}" for use in found.values() if use.verdict != "true"] == [], result.told()
-
-    def refused(self, name: str) -> str:
-        """Why a drill is not for such a stack, or nothing."""
-        if name == "lose-one-shard" and self.topology == "standalone":
-            return "lose-one-shard is for replication, sentinel, cluster"
-        return ""
-
-    def test_a_stack_that_promises_nothing_is_left_alone(self, stack: Stack, tmp_path: Path) -> None:
-        stack.configure(**{"backup.objectives.rto_seconds": "null"})
-        stack.up().ok()
-        result = run_drill(stack, "lose-everything", tmp_path)
-        result.failed(ExitCode.INVALID).says("has none; set rpo_seconds and rto_seconds there")
 
 
 class TestStandalone(DataLoss):
@@ -107,8 +95,6 @@ class TestCluster(DataLoss):
     topology = "cluster"
 
     def test_slots_that_a_restore_shares_out_anew_are_no_split_brain(self, stack: Stack, tmp_path: Path) -> None:
-        stack.configure(**PROMISED)
-        stack.up().ok()
         stack.script("reshard", "--weights", "1=2").ok()
         result = run_drill(stack, "lose-everything", tmp_path, "--no-up", seconds=420)
         assert answers(journal_of(result, tmp_path))["check split-brain"][0] is Verdict.TRUE

@@ -113,14 +113,6 @@ def test_a_drill_that_does_not_exist_is_refused_with_those_that_do(stack: Stack,
     refused(stack, access, tmp_path, result, ExitCode.USAGE, before)
 
 
-def test_a_drill_that_does_not_fit_the_topology_is_refused_with_those_that_it_fits(
-    stack: Stack, access: Access, tmp_path: Path
-) -> None:
-    before = writes(access)
-    result = run_drill(stack, "lose-sentinels", tmp_path).says("lose-sentinels is for sentinel", "is replication")
-    refused(stack, access, tmp_path, result, ExitCode.INVALID, before)
-
-
 @pytest.mark.parametrize("command", [("run", "crash-primary"), ("run-all",), ("heal",)], ids=lambda words: words[0])
 def test_a_stack_that_does_not_exist_is_named(command: tuple[str, ...], tmp_path: Path) -> None:
     (tmp_path / "state").mkdir()

@@ -109,7 +109,7 @@ def installation() -> Iterator[Path]:
         home = Path(os.environ.get("PULUMI_HOME") or Path.home() / ".pulumi")
         shutil.copytree(Path(pulumi).parent, folder / "bin")
         shutil.copytree(home / "plugins", folder / "plugins")
-        subprocess.run(["chmod", "--recursive", "a+rX", folder], check=True)
+        subprocess.run(["chmod", "-R", "a+rX", folder], check=True)
         command = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--wheel-dir", str(folder), str(ROOT)]
         subprocess.run(command, check=True, timeout=300)
         yield folder

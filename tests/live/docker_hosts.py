@@ -28,6 +28,8 @@ SPEC = {
     "replication": {"backlog": "8mb"},
     "cluster": {"node_timeout_seconds": 2},
 }
+ZONES = {"a": "rack-1", "b": "rack-1", "c": "rack-2", "d": "rack-3"}
+SPEC_WITH_ZONES = {**SPEC, "hosts": {name: {**host, "zone": ZONES[name]} for name, host in FOUR_HOSTS.items()}}
 FAILOVER_SECONDS = 20
 MOST_LOST = 20
 """Writes that a primary had acknowledged and not yet sent when its host died: some milliseconds of them."""

@@ -38,6 +38,7 @@ from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of
 from topologies.pulumi_cli.backend import local_backend
 from topologies.servers.node_connections import Fleet
+from topologies.spec.engine_candidates import as_new_stack
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.load import load_spec
 from topologies.spec.ports_and_subnets import default_subnet
@@ -243,7 +244,7 @@ class Stack:
     def build_image(self) -> None:
         """Build the image that the spec asks for, unless the spec is invalid or names an image from elsewhere."""
         with contextlib.suppress(InvalidInput):
-            image = image_of(load_spec(self.spec, self.settings))
+            image = image_of(as_new_stack(load_spec(self.spec, self.settings)))
             if image.startswith(OWN_IMAGES):
                 build_image(image.removeprefix(OWN_IMAGES))
 

@@ -4,12 +4,17 @@ import os
 import re
 import shlex
 import subprocess
+import sys
 from pathlib import Path
 
 from tests.live.harness import ROOT, engine, fresh_name
 from tests.live.programs import Program, remove_components
 
-NOBODY = {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o077}
+IS_ROOT = os.geteuid() == 0
+NOBODY = {"umask": 0o077} | ({"user": "nobody", "group": "nogroup", "extra_groups": ["docker"]} if IS_ROOT else {})
+"""Arguments of `subprocess.run` for a user who is not root: nobody, or the ordinary user who runs the tests."""
+PYTHON = "python3" if IS_ROOT else sys.executable
+"""Root's own Python may lie in a folder that only root can read."""
 SYSTEM_PATH = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
 WITHOUT_TIME_LIMITS = """
 objectives: {unavailable: {crash: any}, lost: {crash: any}, others_unavailable: any, two_primaries: any, redundancy: any}
@@ -17,18 +22,23 @@ objectives: {unavailable: {crash: any}, lost: {crash: any}, others_unavailable: 
 """Added to the tutorial's spec: other tests run at the same time."""
 
 
-def new_user(installation: Path, *requirements: str, python: str = "python3") -> Program:
-    """A shell of user nobody after `pip install`. Pulumi is in the user's cache, not on PATH; no backend or passphrase is set."""
+def give_to_user(folder: Path) -> None:
+    if IS_ROOT:
+        subprocess.run(["chown", "-Rh", "nobody", folder], check=True)
+
+
+def new_user(installation: Path, *requirements: str, python: str = PYTHON) -> Program:
+    """A shell of that user after `pip install`. Pulumi is in the user's cache, not on PATH; no backend or passphrase is set."""
     home = installation / fresh_name("home")
     for folder in ("work", "bin", ".pulumi", ".cache/redis-topologies/pulumi-0"):
         (home / folder).mkdir(parents=True)
     (home / ".pulumi" / "plugins").symlink_to(installation / "plugins")
     (home / ".cache" / "redis-topologies" / "pulumi-0" / "bin").symlink_to(installation / "bin")
-    subprocess.run(["chown", "--recursive", "--no-dereference", "nobody", home], check=True)
+    give_to_user(home)
     env = {
         name: value
         for name, value in os.environ.items()
-        if not name.startswith(("PULUMI_", "XDG_", "PYTHON", "REDIS_TOPOLOGIES_CACHE"))
+        if not name.startswith(("PULUMI_", "XDG_", "PYTHON", "REDIS_TOPOLOGIES_"))
     }
     # Pulumi takes the home folder from the system's list of users, where nobody has none.
     env |= {"HOME": str(home), "PULUMI_HOME": f"{home}/.pulumi", "PATH": f"{home}/bin:{SYSTEM_PATH}"}

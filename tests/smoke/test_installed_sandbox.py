@@ -5,9 +5,8 @@ import re
 import subprocess
 
 from tests.live.harness import ROOT, counts_of
+from tests.live.new_user import NOBODY, PYTHON, give_to_user
 from tests.live.programs import Program
-
-NOBODY = {"user": "nobody", "group": "nogroup", "extra_groups": ["docker"], "umask": 0o022}
 
 
 def test_a_naive_client_fails_in_a_failover_and_a_patient_one_passes(installation):
@@ -16,12 +15,16 @@ def test_a_naive_client_fails_in_a_failover_and_a_patient_one_passes(installatio
     folder = installation / "sandbox"
     (folder / "home").mkdir(parents=True)
     (folder / "test_cart.py").write_text(example)
-    subprocess.run(["chown", "--recursive", "nobody", folder], check=True)
-    env = {name: value for name, value in os.environ.items() if not name.startswith(("PULUMI", "PYTHON", "PYTEST"))}
+    give_to_user(folder)
+    env = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith(("PULUMI", "PYTHON", "PYTEST", "XDG_", "REDIS_TOPOLOGIES_"))
+    }
     env |= {"HOME": f"{folder}/home", "PATH": f"{folder}/.venv/bin:/usr/bin:/bin"}
     user = Program(folder, "", env, NOBODY)
-    user.run("python3", "-m", "venv", ".venv")
-    user.run("pip", "install", "--quiet", "--no-cache-dir", *map(str, installation.glob("*.whl")))
+    user.run(PYTHON, "-m", "venv", ".venv")
+    user.run("pip", "install", "--quiet", "--no-cache-dir", "--no-compile", *map(str, installation.glob("*.whl")))
 
     command = ["pytest", "--junitxml=report.xml"]
     done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False, timeout=300, **NOBODY)

@@ -60,11 +60,13 @@ def advice(stack: Stack, seconds: int) -> dict[str, Any]:
     return {one["kind"]: one for one in found["advice"]}
 
 
+@pytest.mark.release
 def test_ordinary_use_gives_no_advice(stack: Stack) -> None:
     with used(stack):
         assert advice(stack, 10) == {}
 
 
+@pytest.mark.release
 def test_benchmark_compares_two_runs_and_leaves_nothing(stack: Stack) -> None:
     quick = ("--seconds", "0.5", "--rounds", "3", "--keys", "500")
     first = stack.script("benchmark", "--json", *quick).ok()

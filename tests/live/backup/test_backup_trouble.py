@@ -227,7 +227,7 @@ def test_a_backup_of_a_newer_engine_is_refused_and_the_target_keeps_what_it_has(
             mine = fill(target.access(), "mine", 50)
             command = [sys.executable, "scripts/restore.py", "--stack", stack.name, "--to", target.name, "--replace"]
             run(command, target.env).failed(10).says(
-                "the backup was made by redis 8.0", "newer than what redis 7.0", "Nothing was changed"
+                "the backup was made by redis 8.", "newer than what redis 7.0", "Nothing was changed"
             )
             assert lost(target.access(), mine) == []
     assert len(contents(access)) == 500

@@ -26,6 +26,7 @@ def access(stack):
     print(stack.container("endpoint").logs(timestamps=True, tail=30).decode())
 
 
+@pytest.mark.release
 def test_url_leads_to_the_primary_and_read_url_to_each_replica(stack, access):
     primary = primary_of(access)
     assert node_of(client_of(stack), access) == primary
@@ -38,6 +39,7 @@ def test_url_leads_to_the_primary_and_read_url_to_each_replica(stack, access):
     wait_until("both replicas", missing, SECONDS)
 
 
+@pytest.mark.release
 def test_a_switchover_loses_nothing_and_nobody_is_told_readonly(stack, access):
     before = primary_of(access)
     with Writers(stack) as writers:
@@ -51,6 +53,7 @@ def test_a_switchover_loses_nothing_and_nobody_is_told_readonly(stack, access):
     assert not writers.lost()
 
 
+@pytest.mark.release
 def test_after_a_crash_new_connections_wait_for_the_successor(stack, access):
     old = stack.container(primary_of(access))
     try:
@@ -108,5 +111,6 @@ def test_status_and_drift_name_a_stopped_endpoint_and_up_starts_it(stack, access
 
 
 @pytest.mark.usefixtures("access")
+@pytest.mark.release
 def test_verify_checks_the_endpoint(stack):
     stack.script("verify").ok()

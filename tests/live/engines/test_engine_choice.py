@@ -27,6 +27,7 @@ def image(tmp_path_factory):
 
 def test_a_stack_keeps_its_engine_when_a_newer_one_becomes_the_default(tmp_path, pytestconfig):
     with throw_away_stack("keeps", SPEC, tmp_path, pytestconfig) as stack:
+        stack.extra_env[DEFAULT_ENGINES] = "redis-8.0"
         stack.up().ok()
         before, node = stack.access().inventory.engine, stack.container("node-1").id
         assert before.version.startswith("8.0.")

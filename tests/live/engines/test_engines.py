@@ -4,7 +4,7 @@ import pytest
 
 from tests.live.lifecycle import Lifecycle
 
-ENGINES = (("redis", "7.0"), ("redis", "7.4"), ("redis", "8.8"), ("valkey", "8.1"), ("valkey", "9.1"))
+ENGINES = (("redis", "7.0"), ("redis", "7.4"), ("redis", "8.0"), ("valkey", "8.1"), ("valkey", "9.1"))
 TOPOLOGIES = ("cluster", "sentinel", "replication", "standalone")
 
 

@@ -116,6 +116,7 @@ def live_on(stack: Stack, server, folder: Path) -> None:
 
 
 @pytest.mark.parametrize("server", TESTED, ids=lambda server: f"{server.name}-{server.version}")
+@pytest.mark.release
 def test_the_whole_life(server, tmp_path, pytestconfig):
     with throw_away_stack("life", {**SPEC, "engine": declared(version_before(server))}, tmp_path, pytestconfig) as stack:
         stack.up().ok()

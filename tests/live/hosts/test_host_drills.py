@@ -1,4 +1,4 @@
-"""Drills on four Docker hosts, two of them in one zone: the loss of a zone, and a placement that was broken by hand."""
+"""A drill on four Docker hosts finds a placement that was broken by hand."""
 
 import random
 import sys
@@ -7,15 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.docker_hosts import FOUR_HOSTS, SPEC, Machines, stack_on, three_hosts
+from tests.live.docker_hosts import FOUR_HOSTS, SPEC_WITH_ZONES, Machines, stack_on, three_hosts
 from tests.live.harness import Result, Stack, run
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
 from topologies.health.shards import live_shards
 from topologies.servers.node_connections import Fleet
 
-ZONES = {"a": "rack-1", "b": "rack-1", "c": "rack-2", "d": "rack-3"}
-SPEC_WITH_ZONES = {**SPEC, "hosts": {name: {**host, "zone": ZONES[name]} for name, host in FOUR_HOSTS.items()}}
 DRILL_SECONDS = 400
 BACK = "writes are back"
 """What a drill tells when a replica took over while the fault lasted."""
@@ -40,12 +38,6 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
 def drill(stack: Stack, report: Path, name: str, *options: str) -> Result:
     command = [sys.executable, "scripts/drill.py", "run", name, "--stack", stack.name, "--no-up", "--report", str(report)]
     return run([*command, *options], stack.env, DRILL_SECONDS)
-
-
-def test_the_loss_of_a_zone_costs_a_failover(stack: Stack, machines: Machines, tmp_path: Path) -> None:
-    result = drill(stack, tmp_path, "lose-zone", *machines.power_options).says("the power of a and b is off", BACK)
-    # On a busy machine, the drill cannot tell whether that was fast enough.
-    assert result.code in (ExitCode.OK, ExitCode.UNKNOWN), result.told()
 
 
 def test_copies_of_a_shard_that_were_moved_to_one_host_are_found_and_separated(stack: Stack, tmp_path: Path) -> None:

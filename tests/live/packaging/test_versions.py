@@ -7,7 +7,7 @@ import tomllib
 import pytest
 
 from tests.live.harness import ROOT
-from tests.live.new_user import follow_tutorial, new_user, wheel_of
+from tests.live.new_user import follow_tutorial, give_to_user, new_user, wheel_of
 
 pytestmark = pytest.mark.full
 
@@ -23,7 +23,7 @@ def test_from_a_git_url_with_the_lowest_versions_beside_celery(installation):
     subprocess.run(["git", "checkout-index", "--all", f"--prefix={clone}/"], cwd=ROOT, check=True)
     for command in ("init --quiet", "add --all", "-c user.name=test -c user.email=test@example.org commit --message=package"):
         subprocess.run(["git", *command.split()], cwd=clone, check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["chown", "--recursive", "nobody", clone], check=True)  # git refuses the repositories of others
+    give_to_user(clone)  # git refuses the repositories of others
     follow_tutorial(new_user(installation, f"git+{clone.as_uri()}", "celery[redis]>=5.6", *lowest))
 
 

@@ -87,12 +87,14 @@ def repaired(stack: Stack, *kinds: str, at_rest: bool = True) -> dict[str, Any]:
     return done
 
 
+@pytest.mark.release
 def test_a_whole_cluster_needs_no_repair(stack: Stack, access: Access, ledger: Ledger) -> None:
     stack.script("repair", "--dry-run").ok().says("nothing is wrong")
     stack.script("repair").ok().says("nothing is wrong")
     assert lost(access, ledger) == []
 
 
+@pytest.mark.release
 def test_slots_left_half_moved_by_hand_are_moved_to_their_end(stack: Stack, access: Access, ledger: Ledger, fleet: Fleet) -> None:
     live = look(access)
     both, only_target, only_source = slots_with_keys(live, ONE, 3)
@@ -136,6 +138,7 @@ def test_stray_keys_go_home_and_second_copies_do_not_replace_what_the_owner_has(
     assert lost(access, ledger) == []
 
 
+@pytest.mark.release
 def test_a_slot_that_nobody_owns_goes_to_whoever_has_its_keys(stack: Stack, access: Access, ledger: Ledger, fleet: Fleet) -> None:
     live = look(access)
     untold, dropped = slots_with_keys(live, ONE, 2)
@@ -200,6 +203,7 @@ def test_a_node_that_was_forgotten_is_met_again(stack: Stack, access: Access, le
     assert lost(access, ledger) == []
 
 
+@pytest.mark.release
 def test_after_the_loss_of_most_primaries_replicas_take_over_when_they_are_told_to(
     stack: Stack, access: Access, ledger: Ledger
 ) -> None:

@@ -4,7 +4,8 @@ import json
 import secrets
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterable
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -18,9 +19,11 @@ from tests.live.releases import check_out, up_with
 from tests.waiting import wait_until
 from topologies.stack.inventory import Access, parse_access
 
-pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.may_skip]
+pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.may_skip, pytest.mark.separate(seconds=100)]
 
-RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a"}
+RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a", "0.3": "9b60d1d9"}
+WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
+TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
 PROGRAM = f"""
 import pulumi
@@ -33,16 +36,16 @@ pulumi.export("credentials", cache.credentials)
 ARCHIVE_SECONDS = 120
 
 
-@pytest.fixture(scope="module")
-def previous_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return check_out(RELEASES["0.1"], tmp_path_factory.mktemp("release-0.1"))
-
-
-@pytest.fixture(scope="module")
-def release_0_2(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    build_image("redis-8.0")
+@pytest.fixture
+def release(version: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    build_image("redis-8.0")  # the default engine of 0.1 and 0.2
     build_image("client")
-    return check_out(RELEASES["0.2"], tmp_path_factory.mktemp("release-0.2"))
+    return check_out(RELEASES[version], tmp_path_factory.mktemp(f"release-{version}"))
+
+
+def cases(*axes: Iterable[str], in_suite: Collection[str]) -> list[Any]:
+    """All combinations. Those whose ids are `in_suite` belong to the release suite."""
+    return [pytest.param(*case, marks=[pytest.mark.release] if "-".join(case) in in_suite else []) for case in product(*axes)]
 
 
 def objects(stack: str) -> dict[str, Any]:
@@ -56,14 +59,14 @@ def objects(stack: str) -> dict[str, Any]:
     return {**nodes, **volumes, **networks}
 
 
-@pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
-def test_the_previous_release_s_stacks_are_not_replaced(
-    topology: str, previous_release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
+@pytest.mark.parametrize(("version", "topology"), cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.3-sentinel")))
+def test_no_node_is_replaced(
+    topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:
-    spec = previous_release / "configs" / f"{topology}.yaml"
+    spec = release / "configs" / f"{topology}.yaml"
     with throw_away_stack(f"release-{topology}", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
-        up_with(previous_release, stack)
+        up_with(release, stack)
         access, before = stack.access(), objects(stack.name)
         with Load(access, "during") as load:
             load.wait_for(200)
@@ -79,7 +82,7 @@ def test_the_previous_release_s_stacks_are_not_replaced(
         stack.wait_healthy(stack.access(), 60)
         stack.preview("--expect-no-changes").ok()
 
-        stack.configure(tls="preferred")  # which that release did not know
+        stack.configure(tls="preferred")  # which 0.1 did not know
         stack.up().ok()
         stack.wait_healthy(stack.access(), 60)
         assert lost(stack.access(), load.ledger) == []
@@ -118,22 +121,24 @@ def assert_upgrade_keeps_everything(
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 200, 200]
 
 
-def test_a_checkout_s_stack_backup_and_archive_of_0_2(release_0_2: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
+@pytest.mark.parametrize("version", cases(WITH_ARCHIVES, in_suite=["0.3"]))
+def test_a_checkout_s_stack_backup_and_archive(release: Path, tmp_path: Path, pytestconfig: pytest.Config) -> None:
     spec = {"topology": "cluster", "shards": 3, "replicas": 1, **ARCHIVED}
     with throw_away_stack("release-checkout", spec, tmp_path, pytestconfig) as stack:
-        up_with(release_0_2, stack)
-        old, new = (command_of(root, Program(root, stack.name, stack.env), "--stack", stack.name) for root in (release_0_2, ROOT))
+        up_with(release, stack)
+        old, new = (command_of(root, Program(root, stack.name, stack.env), "--stack", stack.name) for root in (release, ROOT))
         assert_upgrade_keeps_everything(stack.access(), old, new, switch=lambda: None)
 
 
-def test_a_component_s_stack_backup_and_archive_of_0_2(release_0_2: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("version", cases(WITH_ARCHIVES, in_suite=["0.2"]))
+def test_a_component_s_stack_backup_and_archive(release: Path, tmp_path: Path) -> None:
     venv, env = tmp_path / "shop" / ".venv", own_backend(tmp_path)
     program = Program(venv.parent, f"t{secrets.token_hex(2)}", env | {"PATH": f"{venv}/bin:{env['PATH']}"})
     stack = f"shop-{program.stack}-cache"
     program.folder.mkdir()
     (program.folder / "Pulumi.yaml").write_text("name: shop\nruntime: {name: python, options: {virtualenv: .venv}}\n")
     (program.folder / "__main__.py").write_text(PROGRAM)
-    venv.symlink_to(release_0_2 / ".venv")
+    venv.symlink_to(release / ".venv")
 
     def switch() -> None:
         venv.unlink()
@@ -143,5 +148,5 @@ def test_a_component_s_stack_backup_and_archive_of_0_2(release_0_2: Path, tmp_pa
     with removed_at_the_end([program], stack):
         program.up()
         access = parse_access(json.loads(program.run("pulumi", "stack", "output", "--json", "--show-secrets")), stack)
-        old, new = (command_of(root, program, "--project", str(program.folder)) for root in (release_0_2, ROOT))
+        old, new = (command_of(root, program, "--project", str(program.folder)) for root in (release, ROOT))
         assert_upgrade_keeps_everything(access, old, new, switch)

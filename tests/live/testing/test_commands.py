@@ -33,6 +33,7 @@ def application(tmp_path_factory):
     return [sys.executable, str(file)]
 
 
+@pytest.mark.release
 def test_run_sets_the_variables_and_passes_the_exit_code_on(tmp_path):
     (tmp_path / "shop.yaml").write_text("topology: standalone\ntls: required\nmemory: {maxmemory: 64gb}\n")
     script = 'echo "${REDIS_URL%%:*}"; head -n 1 "$REDIS_CA_FILE"; printf %s "$REDIS_SENTINELS"; exit 7'
@@ -42,6 +43,7 @@ def test_run_sets_the_variables_and_passes_the_exit_code_on(tmp_path):
 
 
 @pytest.mark.parametrize(("retries", "code"), [("0", 1), ("100", 0)], ids=["naive", "patient"])
+@pytest.mark.release
 def test_run_injects_the_fault_while_the_command_runs(application, retries, code):
     result = run([*PROGRAM, "run", "standalone", "--fault", "crash-primary", "--", *application, retries], os.environ)
     assert result.says("crash-primary: SIGKILL").code == code, result.told()

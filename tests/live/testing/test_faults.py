@@ -46,6 +46,7 @@ class TestAutomaticFailover:
         assert read_patiently(client) == fault.encode()
 
     @pytest.mark.parametrize("change", ["switchover", "restart"])
+    @pytest.mark.release
     def test_a_planned_change_gives_the_key_another_primary(self, redis_sandbox, change):
         client, old = replicated_write(redis_sandbox, change), redis_sandbox.primary(KEY)
         getattr(redis_sandbox, change)(key=KEY)
@@ -79,6 +80,7 @@ def test_a_reshard_moves_a_key_away_and_healing_brings_it_back(redis_sandbox):
 
 
 @pytest.mark.redis_sandbox(topology="cluster")
+@pytest.mark.release
 def test_slots_move_back_after_a_switchover_and_a_crash(redis_sandbox):
     client, old = replicated_write(redis_sandbox, "moves"), redis_sandbox.primary(KEY)
     redis_sandbox.reshard(key=KEY)

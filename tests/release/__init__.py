@@ -1,0 +1,1 @@
+"""The runner behind `make test-release` and `make test-rotation`."""

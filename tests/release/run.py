@@ -1,0 +1,96 @@
+"""Runs the release suite. Ctrl-C stops it, and the next call on the same commit continues.
+
+A step that has failed stays failed on that commit: a second try would hide a flaky test.
+"""
+
+import argparse
+import fcntl
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from tests.release.results import FAILED, NOT_RUN, PASSED, Results
+from tests.release.steps import MAKE_TEST, ROOT, WORKERS, Step, marked_steps, run_step
+from topologies.errors import ExitCode
+
+
+def git(*arguments: str) -> str:
+    return subprocess.run(["git", *arguments], cwd=ROOT, check=True, capture_output=True, text=True).stdout.strip()
+
+
+def is_at(commit: str) -> bool:
+    return git("rev-parse", "HEAD") == commit and not git("status", "--porcelain")
+
+
+def run_suite(steps: Sequence[Step], folder: Path, must_stop: Callable[[], bool]) -> ExitCode:
+    """Run the steps that have no result in `folder` yet, and print the table. A step that ends after a stop does not count."""
+    results = Results(folder)
+
+    def work(queue: deque[Step], worker: int) -> None:
+        while not must_stop():
+            try:
+                step = queue.popleft()
+            except IndexError:
+                return
+            result = run_step(step, folder, worker)
+            if not must_stop():
+                results.record(step.name, result)
+                print(results.line(step.name), "" if result.outcome == PASSED else f"(see {step.log(folder)})", flush=True)
+
+    pending = [step for step in steps if results.of(step.name).outcome == NOT_RUN]
+    work(deque(step for step in pending if step.is_alone), 0)
+    with ThreadPoolExecutor(WORKERS) as pool:
+        list(pool.map(work, [deque(step for step in pending if not step.is_alone)] * WORKERS, range(WORKERS)))
+
+    print(f"\n{results.table([step.name for step in steps])}")
+    outcomes = {results.of(step.name).outcome for step in steps}
+    return ExitCode.OK if outcomes == {PASSED} else ExitCode.MISSED if FAILED in outcomes else ExitCode.UNKNOWN
+
+
+def run_release(commit: str) -> ExitCode:
+    if not is_at(commit):
+        print("the suite proves a commit, and this checkout has changes; commit them (`git status` lists them)", file=sys.stderr)
+        return ExitCode.USAGE
+    folder, began, interrupted = ROOT / "reports" / "release" / commit[:12], time.monotonic(), threading.Event()
+    folder.mkdir(parents=True, exist_ok=True)
+    try:
+        fcntl.flock(os.open(folder.parent, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        print("the suite is running in this checkout already; wait for it, or stop it with Ctrl-C", file=sys.stderr)
+        return ExitCode.BUSY
+    steps = [MAKE_TEST, *marked_steps()]
+    signal.signal(signal.SIGINT, lambda *_: interrupted.set())  # the steps get it too, and remove their stacks
+    print(f"{len(steps)} steps on commit {commit[:12]}; their logs are in {folder}", flush=True)
+    code = run_suite(steps, folder, lambda: interrupted.is_set() or not is_at(commit))
+    print(f"commit {commit[:12]}; this call took {(time.monotonic() - began) / 60:.0f} minutes")
+    if not is_at(commit):
+        print("the checkout was changed meanwhile; go back to that commit to continue", file=sys.stderr)
+    return ExitCode.INTERRUPTED if interrupted.is_set() else code
+
+
+def run_rotation(commit: str, options: Sequence[str]) -> int:
+    """CI's machines are shared, so steps that judge time stay out."""
+    steps = [step for step in marked_steps() if not step.is_alone]
+    step = steps[int(commit, 16) % len(steps)]
+    print(f"this commit chooses {step.name}", flush=True)
+    return subprocess.run(
+        [sys.executable, "-m", "pytest", "-q", "--full", *options, *step.tests], cwd=ROOT, check=False
+    ).returncode
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rotation", nargs=argparse.REMAINDER, help="run one step, chosen by the commit; the rest is for pytest")
+    rotation, commit = parser.parse_args().rotation, git("rev-parse", "HEAD")
+    return run_release(commit) if rotation is None else run_rotation(commit, rotation)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
