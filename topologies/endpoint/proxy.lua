@@ -172,15 +172,24 @@ local function next_reader()
     return #route.readers > 0 and route.readers[turn % #route.readers + 1] or route.writer
 end
 
+-- Returns the node for a connection that has to wait, or nil. A client that has closed may have repeated its request elsewhere, so
+-- that request must never run. HAProxy stops reading when its buffer is full, and then cannot see a close: such a client waits
+-- too, and is disconnected when its next attempt can succeed.
+local function wait_for_node(request, choose)
+    local deadline = Watch.now() + settings.wait_seconds
+    while Watch.now() < deadline do
+        waiting = waiting + 1
+        core.msleep(5 + waiting // 20) -- thousands of waiting connections must leave time to find the primary
+        local is_open, node = request:may_recv(), choose()
+        if node then return is_open and node or nil end
+        if not (is_open or request:is_full()) then return nil end
+    end
+end
+
 -- Without `txn.node` the connection is closed.
 local function register_route(name, choose)
     core.register_action(name, { "tcp-req" }, function(txn)
-        local node, deadline = choose(), Watch.now() + settings.wait_seconds
-        while not node and Watch.now() < deadline do
-            waiting = waiting + 1
-            core.msleep(5 + waiting // 20) -- thousands of waiting connections must leave time to find the primary
-            node = choose()
-        end
+        local node = choose() or wait_for_node(txn.req, choose)
         if not node then return end
         routed = routed + 1
         connecting[routed] = { node = node, purpose = name, since = Watch.now() }
