@@ -1,4 +1,4 @@
-"""Breaks a running stack while clients write to it, and reports what was lost and for how long writes were refused."""
+"""Break a running stack while clients write to it, and report what was lost and for how long writes were refused."""
 
 import random
 import time
@@ -77,7 +77,7 @@ WithOption = Annotated[
     str | None,
     typer.Option("--with", metavar="COMMAND", help="Your own load: a shell line that gets REDIS_URL, and must exit with 0."),
 ]
-WarmUpOption = Annotated[float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Its time before the fault.")]
+WarmUpOption = Annotated[float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Its least time before the fault.")]
 WithTimeoutOption = Annotated[
     float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="Its time to end after the heal; then it gets SIGTERM.")
 ]

@@ -22,7 +22,6 @@ from topologies.spec.yaml_reader import YamlDocument
 from topologies.testing.specs import TOPOLOGIES
 from topologies.testing.start import sandbox
 from topologies.throwaway.isolation import without_connection
-from topologies.waiting import Wait
 
 if TYPE_CHECKING:
     from topologies.testing.running import Sandbox
@@ -39,7 +38,6 @@ FAULTS: dict[str, Callable[["Sandbox"], str]] = {
 }
 NETWORK_FAULTS = ("isolate-primary", "slow-link")
 """They take effect only when a helper container has started."""
-FIRST_USE_SECONDS = 5.0
 WARM_UP_SECONDS = 0.5
 HOLD_SECONDS = 3.0
 STOP_SECONDS = 10.0
@@ -49,11 +47,11 @@ CANNOT_EXECUTE, NOT_FOUND, BY_SIGNAL = 126, 127, 128
 
 def main(
     spec: Annotated[str, typer.Argument(metavar="SPEC", help="A spec file, or standalone, replication, sentinel or cluster.")],
-    command: Annotated[list[str], typer.Argument(metavar="-- COMMAND...", help="What to run.")],
+    command: Annotated[list[str], typer.Argument(metavar="-- COMMAND", help="What to run.")],
     fault: Annotated[str | None, typer.Option(metavar="NAME", help=f"While the command runs: {', '.join(FAULTS)}.")] = None,
     after: Annotated[
         float | None,
-        typer.Option(min=0, metavar="SECONDS", help="When the fault comes; default: once the command uses Redis, within 5 s."),
+        typer.Option(min=0, metavar="SECONDS", help="When the fault comes; default: once the command uses Redis."),
     ] = None,
     settings: Annotated[
         list[str] | None, typer.Option("--set", metavar="PATH=VALUE", help="Override one field of the spec. Repeatable.")
@@ -61,7 +59,7 @@ def main(
 ) -> int:
     """Start a sandbox, run a command with REDIS_URL and related variables, and remove the sandbox.
 
-    The exit code is that of the command, or 20 if it succeeded before the fault could happen.
+    The exit code is that of the command, or 20 if it succeeded without meeting the fault.
     """
     if fault is not None and fault not in FAULTS:
         raise UsageError(f"there is no fault {fault!r}; use {', '.join(FAULTS)}")
@@ -81,18 +79,24 @@ def main(
             with closing(docker_client(LOCAL_HOST)) as client:
                 provide_image(client, CLIENT_IMAGE)
         _say(f"{stack.name} is ready: {stack.topology}")
+        from topologies.drills.first_use import FirstUse  # noqa: PLC0415 - loads the Redis client
+
+        first_use = FirstUse(stack.access) if fault and after is None else None
         try:
             process = subprocess.Popen(command, env=without_connection(os.environ) | stack.env)
         except OSError as error:
             _say(f"{command[0]} cannot be run: {error.strerror}")
             return CANNOT_EXECUTE
         try:
-            is_tested = fault is None or _break(stack, fault, after, process)
+            has_connected = first_use is None or first_use.wait(lambda: process.poll() is None)
+            is_tested = fault is None or _break(stack, fault, WARM_UP_SECONDS if after is None else after, process)
             code = process.wait()
         finally:
             _stop(process)
     if code == ExitCode.OK and not is_tested:
         raise Undetermined(f"the command ended before {fault} took effect, so it proves nothing; let it run longer")
+    if code == ExitCode.OK and not has_connected:
+        raise Undetermined(f"the command was not seen to use Redis before {fault}, so it proves nothing; add --after SECONDS")
     return code if code >= 0 else BY_SIGNAL - code
 
 
@@ -111,11 +115,9 @@ def _require_fit(fault: str | None, stack: "Sandbox") -> None:
         raise UsageError(f"{fault} needs a replica, and this {stack.topology} has none")
 
 
-def _break(stack: "Sandbox", fault: str, after: float | None, process: subprocess.Popen[bytes]) -> bool:
+def _break(stack: "Sandbox", fault: str, after: float, process: subprocess.Popen[bytes]) -> bool:
     """Inject the fault and heal it. Returns whether the command was running when it came."""
-    if after is None:
-        _wait_for_first_use(stack, process)
-    if _has_ended(process, WARM_UP_SECONDS if after is None else after):
+    if _has_ended(process, after):
         return False
     _say(f"{fault}: {FAULTS[fault](stack)}")
     if fault in NETWORK_FAULTS and process.poll() is not None:
@@ -124,16 +126,6 @@ def _break(stack: "Sandbox", fault: str, after: float | None, process: subproces
         stack.wait_until_healthy()
         _say("healed")
     return True
-
-
-def _wait_for_first_use(stack: "Sandbox", process: subprocess.Popen[bytes]) -> None:
-    from topologies.testing.first_use import is_in_use  # noqa: PLC0415 - loads the Redis client
-
-    wait = Wait("the command to use Redis", FIRST_USE_SECONDS)
-    while process.poll() is None and not is_in_use(stack.access):
-        if not wait.pause():
-            _say(f"the command has not used Redis within {FIRST_USE_SECONDS:g} s; if it starts slowly, add --after SECONDS")
-            return
 
 
 def _has_ended(process: subprocess.Popen[bytes], seconds: float) -> bool:

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import redis
@@ -192,7 +192,7 @@ class DrillRunner:
             access = access.model_copy(update={"inventory": inventory})
         containers = StackContainers(access.inventory)
         request, run_id = self._request, f"{self._run_id}-{number}"
-        warm_up = request.command.warm_up_seconds if request.command else 0.0
+        own_load = request.command
         load_request = LoadRequest(
             access=access, load=self._load, run=run_id, slots=slots, in_network=request.in_network, first_lane=self._lanes,
             cut_off_shards=hit_shards if self._drill.fault.clients_inside else (), workloads=request.workloads,
@@ -201,7 +201,7 @@ class DrillRunner:
         with (
             noted(self._access.inventory, f"drill {self._drill.name}") as note_phase,
             start_load(load_request, containers, history, self._clock_origin) as load,
-            user_command.running(request.command) if request.command else nullcontext() as command,
+            user_command.connected(own_load, access, self._report_progress) if own_load else nullcontext() as command,
         ):
             self._lanes += len(load.shard_of_lane)
             self._start_history(load, history)
@@ -213,6 +213,7 @@ class DrillRunner:
             fault = create_fault(self._drill, scene, targets)
             history.add(Phase(load.clock.now(), "begin", number))
             self._report_progress(f"run {number}: {self._load.summary}; target {', '.join(fault.names)}")
+            warm_up = command.warm_up_left if command else 0.0
             run = RepetitionRun(
                 number=number, drill=self._drill, access=access, slots=slots, run_id=run_id, fault=fault, load=load,
                 history=history, steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up),
@@ -260,7 +261,7 @@ class DrillRunner:
         if self._clock_origin is None:
             inventory, clock = self._access.inventory, load.clock
             self._clock_origin = clock.origin
-            wall = datetime.now(UTC).isoformat(timespec="milliseconds")
+            wall = (datetime.now(UTC) - timedelta(seconds=clock.now() / 1e9)).isoformat(timespec="milliseconds")
             description = f"monotonic clock of the Docker host, known to {clock.error / 1e6:.2f} ms"
             history.add(Start(VERSION, self._run_id, inventory.stack, inventory.topology, description, clock.origin, wall))
 

@@ -13,19 +13,24 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
 
+from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import CommandResult
+from topologies.progress import Report
 from topologies.stack.connection_variables import variables
+from topologies.stack.inventory import Access
 from topologies.throwaway.isolation import without_connection
 
 LOG = "command.log"
 STOP_SECONDS = 5.0
+CONTROL_SECONDS = 2.0
 TAIL_LINES, LINE_CHARACTERS = 20, 500
 
 
 @dataclass(frozen=True)
 class UserCommand:
-    """`connection` is the stack's output. The fault comes after `warm_up_seconds`; after the heal, it has `timeout_seconds`."""
+    """`connection` is the stack's output. The command runs at least `warm_up_seconds` before the fault, and at most
+    `timeout_seconds` after the heal."""
 
     line: str
     connection: Mapping[str, Any] = field(repr=False)
@@ -36,11 +41,16 @@ class UserCommand:
         return text.replace(self.connection["password"], "***")
 
 
-def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool) -> tuple[Verdict, str]:
+def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool, has_connected: bool) -> tuple[Verdict, str]:
     """`exit_code` is negative for a signal. Pure."""
     ended = f"exited with code {exit_code}" if exit_code >= 0 else f"was ended by signal {-exit_code}"
     if not saw_fault:
         return Verdict.UNKNOWN, f"your command {ended} before the fault, so it proves nothing"
+    if exit_code == 0 and not has_connected:
+        return (
+            Verdict.UNKNOWN,
+            "your command was not seen to use Redis before the fault; if it is slow, raise --with-warm-up",
+        )
     if exit_code == 0:
         return Verdict.TRUE, "your command ran through the fault and exited with code 0"
     if was_stopped:
@@ -51,6 +61,7 @@ def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool) -> tuple[V
 class RunningCommand:
     def __init__(self, command: UserCommand, environment: Mapping[str, str], output: IO[bytes]) -> None:
         self._command, self._output = command, output
+        self._has_connected = False
         self._began = self._ended = time.time()
         self._process = subprocess.Popen(  # noqa: S602 - the user's own shell line
             command.line, shell=True, env=environment, stdin=subprocess.DEVNULL, stdout=output,
@@ -63,13 +74,21 @@ class RunningCommand:
         self._process.wait()
         self._ended = time.time()
 
+    def wait_for_first_use(self, first_use: FirstUse) -> None:
+        seconds = max(FIRST_USE_SECONDS, self._command.warm_up_seconds)
+        self._has_connected = first_use.wait(self._waiter.is_alive, seconds, session=self._process.pid)
+
+    @property
+    def warm_up_left(self) -> float:
+        return max(0.0, self._began + self._command.warm_up_seconds - time.time())
+
     def result(self, repetition: int, fault_time: float, directory: Path) -> CommandResult:
         """Wait for the end, and append the output to the report's log. `fault_time` is a Unix time."""
         self._waiter.join(self._command.timeout_seconds)
         was_stopped = self._waiter.is_alive()
         self.stop()
         code = self._process.returncode
-        verdict, sentence = judge_command(code, was_stopped, self._ended > fault_time)
+        verdict, sentence = judge_command(code, was_stopped, self._ended > fault_time, self._has_connected)
         return CommandResult(
             repetition=repetition, command=self._command.redacted(self._command.line), exit_code=code, verdict=verdict,
             seconds=round(self._ended - self._began, 3), sentence=sentence, last_lines=self._save_output(directory / LOG),
@@ -107,3 +126,13 @@ def running(command: UserCommand) -> Iterator[RunningCommand]:
             yield process
         finally:
             process.stop()
+
+
+@contextlib.contextmanager
+def connected(command: UserCommand, access: Access, report: Report) -> Iterator[RunningCommand]:
+    """Like `running`, but wait until the command uses the stack. The drill's own clients must not have begun."""
+    first_use = FirstUse(access, CONTROL_SECONDS)
+    with running(command) as process:
+        report("waiting for your command to use Redis")
+        process.wait_for_first_use(first_use)
+        yield process

@@ -27,7 +27,12 @@ CONNECTION = {
     ],
 )
 def test_only_a_command_that_saw_the_fault_and_exited_with_0_has_passed(code, was_stopped, saw_fault, verdict):
-    assert judge_command(code, was_stopped, saw_fault)[0] is verdict
+    assert judge_command(code, was_stopped, saw_fault, has_connected=True)[0] is verdict
+
+
+@pytest.mark.parametrize(("code", "verdict"), [(0, Verdict.UNKNOWN), (1, Verdict.FALSE)])
+def test_a_command_that_had_not_connected_before_the_fault_cannot_pass(code, verdict):
+    assert judge_command(code, was_stopped=False, saw_fault=True, has_connected=False)[0] is verdict
 
 
 def test_it_gets_the_connection_and_its_output_is_kept_without_the_password(tmp_path):
