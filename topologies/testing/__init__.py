@@ -11,16 +11,20 @@ The names are loaded on first use, because every run of pytest imports this pack
 """
 
 import importlib
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from topologies.testing.factory import SandboxFactory
     from topologies.testing.running import Sandbox
     from topologies.testing.start import DockerUnavailable, sandbox
 
-__all__ = ["DockerUnavailable", "Sandbox", "sandbox"]
+__all__ = ["DockerUnavailable", "Sandbox", "SandboxFactory", "sandbox"]
+_MODULES = {"DockerUnavailable": "start", "Sandbox": "running", "SandboxFactory": "factory", "sandbox": "start"}
 
 
-def __getattr__(name: str) -> Any:
-    if name in __all__:
-        return getattr(importlib.import_module(f"{__name__}.{'running' if name == 'Sandbox' else 'start'}"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+if not TYPE_CHECKING:  # a type checker would accept every misspelled name
+
+    def __getattr__(name: str) -> object:
+        if name in _MODULES:
+            return getattr(importlib.import_module(f"{__name__}.{_MODULES[name]}"), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

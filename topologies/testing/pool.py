@@ -9,14 +9,14 @@ from typing import Any, Self
 
 from topologies.errors import ToolkitError
 from topologies.testing.running import Sandbox
-from topologies.testing.specs import TOPOLOGIES, sandbox_spec
+from topologies.testing.specs import is_file, sandbox_spec, source_in
 from topologies.testing.start import sandbox
 
 log = logging.getLogger(__name__)
 
 
 class SandboxPool:
-    """At most `size` sandboxes; the one that was not used for longest makes room. Spec files are relative to `folder`."""
+    """At most `size` sandboxes; the least recently used one makes room. Spec files are relative to `folder`."""
 
     def __init__(self, size: int, folder: Path) -> None:
         self._size, self._folder = max(1, size), folder
@@ -24,11 +24,9 @@ class SandboxPool:
 
     def take(self, fields: Mapping[str, Any]) -> Sandbox:
         """An empty, healthy sandbox for the arguments of `sandbox`."""
-        source = fields.get("spec")
-        if source not in (None, *TOPOLOGIES):
-            source = self._folder / str(source)
-        spec = sandbox_spec(source, {name: value for name, value in fields.items() if name != "spec"})
-        key = json.dumps(spec, sort_keys=True, default=str)
+        source = source_in(self._folder, fields.get("spec"))
+        fields = {name: value for name, value in fields.items() if name != "spec"}
+        key = json.dumps([sandbox_spec(source, fields), is_file(source)], sort_keys=True, default=str)  # a file limits rights
         if key in self._kept:
             self._kept[key] = self._kept.pop(key)
             try:
@@ -40,7 +38,7 @@ class SandboxPool:
         while len(self._kept) >= self._size:
             self._remove(next(iter(self._kept)))
         held = ExitStack()
-        self._kept[key] = (held.enter_context(sandbox(**spec)), held)
+        self._kept[key] = (held.enter_context(sandbox(source, **fields)), held)
         return self._kept[key][0]
 
     def _remove(self, key: str) -> None:

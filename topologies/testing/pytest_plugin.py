@@ -1,15 +1,18 @@
-"""The fixture and marker `redis_sandbox`.
+"""The fixture and marker `redis_sandbox`, and the fixture `redis_sandbox_factory`.
 
-pytest imports this module at every start, so it imports nothing but pytest until a test uses the fixture.
+pytest imports this module at every start, so it imports nothing but pytest until a test uses a fixture.
 """
 
 from collections.abc import Generator, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 if TYPE_CHECKING:
+    from topologies.testing.factory import SandboxFactory
     from topologies.testing.pool import SandboxPool
     from topologies.testing.running import Sandbox
 
@@ -19,6 +22,11 @@ AXES = ("topology", "engine", "tls")
 SKIP = "redis_skip_without_docker"
 KEEP = "redis_sandboxes_kept"
 LOG_LINES = 40
+FACTORY = pytest.StashKey["SandboxFactory"]()
+PRODUCTION_RIGHTS = (
+    "This sandbox comes from a spec file, so the application has production's rights: FLUSHALL, CONFIG and other administrative "
+    'commands get NOPERM. Send those through client("admin"), or use a sandbox without a spec file.'
+)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -67,25 +75,50 @@ def _redis_sandbox_pool(pytestconfig: pytest.Config) -> Iterator["SandboxPool"]:
 @pytest.fixture
 def redis_sandbox(request: pytest.FixtureRequest, _redis_sandbox_pool: "SandboxPool") -> "Sandbox":
     """An empty, healthy `topologies.testing.Sandbox`. The marker `redis_sandbox` chooses its spec; the default is standalone."""
+    case = getattr(request, "param", {})
+    with _fail_or_skip(request.config):
+        return _redis_sandbox_pool.take(_fields(request.node) | (case if isinstance(case, dict) else {"spec": case}))
+
+
+@pytest.fixture(scope="session")
+def redis_sandbox_factory(pytestconfig: pytest.Config) -> Iterator["SandboxFactory"]:
+    """Call it with the arguments of `topologies.testing.sandbox` for a sandbox that lasts until the session ends."""
+    from topologies.testing.factory import SandboxFactory  # noqa: PLC0415
+
+    with ExitStack() as held:
+        pytestconfig.stash[FACTORY] = SandboxFactory(held, pytestconfig.rootpath, partial(_fail_or_skip, pytestconfig))
+        yield pytestconfig.stash[FACTORY]
+
+
+@contextmanager
+def _fail_or_skip(config: pytest.Config) -> Iterator[None]:
+    """Report a sandbox that cannot start in one sentence, without a traceback."""
     from topologies.errors import ToolkitError  # noqa: PLC0415
     from topologies.testing.start import DockerUnavailable  # noqa: PLC0415
 
-    case = getattr(request, "param", {})
     try:
-        return _redis_sandbox_pool.take(_fields(request.node) | (case if isinstance(case, dict) else {"spec": case}))
+        yield
     except DockerUnavailable as error:
-        if request.config.getoption(SKIP) or request.config.getini(SKIP):
+        if config.getoption(SKIP) or config.getini(SKIP):
             raise pytest.skip.Exception(str(error), _use_item_location=True) from None
-        problem = f"{error}. To skip such tests, add --redis-skip-without-docker"
+        raise pytest.fail.Exception(f"{error}. To skip such tests, add --redis-skip-without-docker", pytrace=False) from None
     except ToolkitError as error:
-        problem = str(error)
-    pytest.fail(problem, pytrace=False)
+        raise pytest.fail.Exception(str(error), pytrace=False) from None
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    stack: Any = (getattr(item, "funcargs", None) or {}).get(NAME)
-    if report.failed and hasattr(stack, "logs"):  # a project may have its own fixture of this name
+    for stack in _sandboxes_of(item) if report.failed else ():
         report.sections.append((f"Logs of {stack.name}", stack.logs(LOG_LINES)))
+        if stack.has_production_rights:
+            report.sections.append((f"Rights in {stack.name}", PRODUCTION_RIGHTS))
     return report
+
+
+def _sandboxes_of(item: pytest.Item) -> list["Sandbox"]:
+    uses_factory = "redis_sandbox_factory" in getattr(item, "fixturenames", ()) and FACTORY in item.config.stash
+    found = item.config.stash[FACTORY].sandboxes if uses_factory else []
+    own: Any = (getattr(item, "funcargs", None) or {}).get(NAME)
+    is_sandbox = hasattr(own, "has_production_rights")  # a project may have its own fixture of this name
+    return [*found, own] if is_sandbox and own not in found else found

@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
+from redis import Redis, RedisCluster
+
 from topologies.converge.converge import converge, reach_shape
 from topologies.health.observation import look
 from topologies.hosts.node_logs import NodeLogs
@@ -42,10 +44,10 @@ class Sandbox:
         self.access: Access = stack.access
         self.connection: Mapping[str, Any] = stack.connection
         """What `redis-topologies connection --json` prints for a real stack."""
-        self.ca_file = ca_file
+        self.ca_file: Path | None = ca_file
         """With TLS, the certificate with which clients verify the servers."""
         self._settings: Settings = {}
-        """As they were when they were last known to be as declared."""
+        """The servers' users and parameters after the last convergence; `reset` detects changes by comparing with them."""
 
     def __repr__(self) -> str:
         return (
@@ -63,7 +65,12 @@ class Sandbox:
         found = variables(self.connection, "host")
         return found | {"REDIS_CA_FILE": str(self.ca_file)} if self.ca_file else found
 
-    def client(self, user: str = APPLICATION_USER, **options: Any) -> Any:
+    @property
+    def has_production_rights(self) -> bool:
+        """Whether the application may send only what it may in production, as in every sandbox from a spec file."""
+        return APPLICATION_USER not in self.access.inventory.declared.users
+
+    def client(self, user: str = APPLICATION_USER, **options: Any) -> Redis | RedisCluster:
         """A redis-py client for this topology, to arrange and check data. The user `admin` may send any command."""
         return application_client(self.access, user, **options)
 
@@ -107,12 +114,15 @@ class Sandbox:
         return self._faults.reshard(self._faults.choose("primary", key))
 
     def crash_primary(self, key: str | bytes | None = None) -> str:
+        """The same as `crash(key=key)`."""
         return self.crash(key=key)
 
     def hang_primary(self, key: str | bytes | None = None) -> str:
+        """The same as `hang(key=key)`."""
         return self.hang(key=key)
 
     def isolate_primary(self, key: str | bytes | None = None) -> str:
+        """The same as `isolate(key=key)`."""
         return self.isolate(key=key)
 
     def wait_for_failover(self, seconds: float = WAIT_SECONDS) -> None:

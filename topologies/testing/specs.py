@@ -4,7 +4,7 @@ import re
 from collections.abc import Mapping
 from os import PathLike
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any, TypeGuard, get_args
 
 from topologies.byte_sizes import MIB
 from topologies.spec.fields.stack import Spec, TopologyName
@@ -37,11 +37,20 @@ OF_ONE_IMAGE = ("version", "image", "user")
 _ENGINE_WITH_VERSION = re.compile(r"([A-Za-z]+)[-: ](\d[\d.]*)")
 
 
+def is_file(source: SpecSource) -> TypeGuard[str | PathLike[str]]:
+    return source is not None and source not in TOPOLOGIES
+
+
+def source_in(folder: Path, source: SpecSource) -> SpecSource:
+    """Resolve a relative spec file in `folder`."""
+    return folder / source if is_file(source) else source
+
+
 def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any]:
     """Raises InvalidInput for a file that is not a valid spec. The result is checked when the stack is created."""
     asked = standard_spelling(_with_engine_section(fields))
     base: dict[str, Any] = {"topology": source or "standalone"}
-    if source is not None and source not in TOPOLOGIES:
+    if is_file(source):
         base = _made_small(Path(source))
     topology = asked.get("topology", base["topology"])
     if topology != base["topology"]:

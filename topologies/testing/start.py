@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts.docker_client import SSH, address_of, docker_client, is_local
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.testing.specs import SpecSource, sandbox_spec
+from topologies.testing.specs import SpecSource, is_file, sandbox_spec
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
 from topologies.throwaway.stack import throwaway_stack
 
@@ -29,17 +29,19 @@ class DockerUnavailable(Unreachable):
 
 @contextmanager
 def sandbox(spec: SpecSource = None, /, **fields: Any) -> Iterator["Sandbox"]:
-    """A stack that is ready for writes and faults, and is removed when the `with` block ends.
+    """Start a stack that is ready for writes and faults, and remove it when the `with` block ends.
 
     `spec` is a spec file, which is made small and fast, or the name of a topology. `fields` are fields of a spec, and win over
-    it: `topology="cluster"`, `engine="valkey-8.1"`, `tls="required"`, `memory={"maxmemory": "32mb"}`.
+    it: `topology="cluster"`, `engine="valkey-8.1"`, `tls="required"`, `memory={"maxmemory": "32mb"}`. With a file, the
+    application has the rights that it has in production; without one, it may send any command.
 
     Raises DockerUnavailable, InvalidInput for the spec, and other ToolkitErrors if the stack does not become ready.
     """
-    data = sandbox_spec(fields.pop("spec", spec), fields)
+    source = fields.pop("spec", spec)
+    data = sandbox_spec(source, fields)
     _require_local_engine()
     _remove_abandoned()
-    with throwaway_stack(data) as stack:
+    with throwaway_stack(data, all_rights=not is_file(source)) as stack:
         from topologies.testing.running import Sandbox  # noqa: PLC0415 - loads the Redis client
 
         ca_file = _ca_file(stack.name) if stack.access.inventory.ca else None

@@ -5,6 +5,7 @@ from typing import Any
 
 from topologies.spec.spellings import standard_spelling
 from topologies.spec.stored import stored_spec
+from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Engine
 
 LEFT_OUT = ("backup", "restore_from", "network", "data", "change", "monitoring", "hosts")
@@ -35,6 +36,7 @@ def without_connection(environment: Mapping[str, str]) -> dict[str, str]:
 def copied_spec(stored: Mapping[str, Any], engine: Engine | None = None) -> dict[str, Any]:
     """The spec that any release has stored in an inventory or a backup, for a copy. `engine` is what the stack really runs."""
     data = stored_spec(stored).as_data()
+    data["users"].pop(APPLICATION_USER, None)  # a sandbox with all rights has this entry, which no spec may have
     if engine:
         data["engine"] |= {"image": engine.image, "modules": list(engine.modules)}
     others = {"sentinel", "cluster"} - {data["topology"]}  # stored specs have the sections of all topologies

@@ -26,11 +26,12 @@ from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, cert
 from topologies.plan.config_files import CONFIG, shared_files, stack_files
 from topologies.plan.nodes import Plan, make_plan
 from topologies.progress import Report
-from topologies.security.acl_rules import user_names
+from topologies.security.acl_rules import DATA_NODES, user_names
 from topologies.security.password_generations import credentials
 from topologies.servers.tls_handshake import fingerprint
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.load import spec_from_data
+from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Access, Credentials, Inventory
 from topologies.stack.ownership import THROWAWAY_OWNER
 from topologies.throwaway.isolation import isolated
@@ -70,11 +71,14 @@ def throwaway_stack(
     for_stack: str | None = None,
     progress: Report = log.info,
     create_volumes: Callable[[Plan], None] = lambda _plan: None,
+    all_rights: bool = False,
 ) -> Iterator[ThrowawayStack]:
     """A stack with the `isolated` part of a spec, on this environment's Docker engine; removed at the end, whatever happens.
 
     `for_stack` is the stack whose rehearsal or twin it is; a process can have one at a time. `create_volumes` may create data
-    volumes in its own way, with the plan's labels. Raises InvalidInput for the spec, and other ToolkitErrors.
+    volumes in its own way, with the plan's labels. With `all_rights`, the application's user may send any command.
+
+    Raises InvalidInput for the spec, and other ToolkitErrors.
     """
     name = new_name(for_stack, purpose)
     checked = spec_from_data(isolated(spec), f"the spec of this {purpose}", name)
@@ -83,6 +87,8 @@ def throwaway_stack(
         client = docker_client(LOCAL_HOST)
         held.callback(client.close)
         checked = with_engine(checked, name, {LOCAL_HOST: client})
+        if all_rights:  # after the checks, which let no spec redefine this user
+            checked = checked.model_copy(update={"users": {**checked.users, APPLICATION_USER: DATA_NODES["admin"]}})
         if checked.endpoint:
             provide_image(client, ENDPOINT_IMAGE)  # a build must not begin while nodes wait for their lease
         if for_stack:

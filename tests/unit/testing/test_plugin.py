@@ -45,6 +45,11 @@ def test_without_docker_an_option_skips_them(tmp_path):
     assert "4 skipped" in done.stdout
 
 
+def test_without_docker_the_factory_skips_too(tmp_path):
+    done = run_pytest(tmp_path, "def test_it(redis_sandbox_factory): redis_sandbox_factory()", "--redis-skip-without-docker")
+    assert "1 skipped" in done.stdout, done.stdout
+
+
 def test_the_plugin_loads_nothing_while_no_test_uses_it(tmp_path):
     text = """
 import sys
@@ -63,7 +68,8 @@ def running(monkeypatch):
     found = []
 
     @contextmanager
-    def sandbox(**spec):
+    def sandbox(source, **fields):
+        spec = pool.sandbox_spec(source, fields)
         found.append(spec["topology"])
         try:
             yield Mock()
@@ -79,7 +85,8 @@ def test_the_same_spec_gets_the_same_sandbox_after_a_reset(running, tmp_path):
     with pool.SandboxPool(4, tmp_path) as kept:
         first = kept.take({"topology": "cluster"})
         first.reset.assert_not_called()
-        assert kept.take({"spec": "shop.yaml"}) is first
+        assert kept.take({"spec": "cluster"}) is first
+        assert kept.take({"spec": "shop.yaml"}) is not first, "a spec file keeps production's rights"
         first.reset.assert_called_once()
     assert running == []
 
