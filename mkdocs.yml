@@ -66,6 +66,7 @@ nav:
   - Reference:
       - Spec: guide/spec.md
       - Commands: commands.md
+      - Python: python.md
       - Glossary: glossary.md
       - Performance: performance.md
       - Workloads by topology: guide/choosing-results.md

@@ -4,23 +4,36 @@
 
     cache = Cluster("cache", shards=3, replicas=1)
 
-The components are loaded when they are first used: backup agents and client containers run this package without Pulumi.
+docs/python.md describes every name. They are loaded on first use: backup agents and client containers have no Pulumi.
 """
 
-from typing import TYPE_CHECKING, Any
+import importlib
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
     from topologies.provision.component import Cluster, Replication, Sentinel, Standalone
+    from topologies.scripting import DeployedStack, DrillReport, open_stack
+    from topologies.servers.cluster_client import MappedCluster
 
 __version__ = "0.3.0"
 PROGRAM = "redis-topologies"
 """The name of the command."""
-__all__ = ["Cluster", "Replication", "Sentinel", "Standalone"]
+__all__ = [
+    "Busy", "CheckFailed", "Cluster", "DeployedStack", "DrillReport", "ExitCode", "InvalidInput", "MappedCluster", "Replication",
+    "Sentinel", "Standalone", "ToolkitError", "Undetermined", "Unreachable", "UsageError", "open_stack",
+]  # fmt: skip
+_MODULES = {
+    **dict.fromkeys(("Busy", "CheckFailed", "ExitCode", "InvalidInput"), "topologies.errors"),
+    **dict.fromkeys(("ToolkitError", "Undetermined", "Unreachable", "UsageError"), "topologies.errors"),
+    **dict.fromkeys(("Cluster", "Replication", "Sentinel", "Standalone"), "topologies.provision.component"),
+    **dict.fromkeys(("DeployedStack", "DrillReport", "open_stack"), "topologies.scripting"),
+    "MappedCluster": "topologies.servers.cluster_client",
+}
 
+if not TYPE_CHECKING:  # a type checker would accept every misspelled name
 
-def __getattr__(name: str) -> Any:
-    if name in __all__:
-        import importlib  # noqa: PLC0415
-
-        return getattr(importlib.import_module("topologies.provision.component"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    def __getattr__(name: str) -> object:
+        if name in _MODULES:
+            return getattr(importlib.import_module(_MODULES[name]), name)
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -20,19 +20,15 @@ import urllib.error
 import urllib.request
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import datetime
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 from outcome import Result, Row, as_data, parse, rows
+from rich.console import Console
 from rich.table import Table
 
-from topologies.commands._command import JsonOption, StackOption, make_console, print_json, run
-from topologies.drills.definition import find
-from topologies.drills.events import Fault, Phase, Start
-from topologies.drills.history import read_history
-from topologies.errors import ExitCode, InvalidInput, Unreachable
+from topologies import InvalidInput, ToolkitError, Unreachable, open_stack
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -109,32 +105,6 @@ def load(url: str, rate: float, results: Path) -> Iterator["subprocess.Popen[byt
                 process.kill()
 
 
-def run_drill(command: list[str], variables: dict[str, str]) -> int:
-    """Runs the drill; returns its exit code. Ctrl-C is passed on, and the drill heals what it broke before it ends."""
-    with subprocess.Popen(command, env=variables, stdout=sys.stderr, start_new_session=True) as process:
-        try:
-            return process.wait()
-        except KeyboardInterrupt:
-            process.send_signal(signal.SIGINT)
-            process.wait()
-            raise
-
-
-def fault_window(history: Path) -> tuple[float, float]:
-    """When the fault began and when it was healed (Unix time); raises InvalidInput when the drill did not come to that."""
-    origin = began = healed = None
-    for record in read_history(history) if history.exists() else ():
-        if isinstance(record, Start):
-            origin, began, healed = datetime.fromisoformat(record.wall).timestamp(), None, None
-        elif isinstance(record, Phase) and record.name == "fault" and began is None:
-            began = record.at
-        elif isinstance(record, Fault) and record.stage == "heal":
-            healed = record.until
-    if origin is None or began is None or healed is None:
-        raise InvalidInput(f"the drill in {history.parent} ended before it healed its fault; its report says why")
-    return origin + began / 1e9, origin + healed / 1e9
-
-
 def table(stack: str, drill: str, found: list[Row]) -> Table:
     shown = Table(title=f"{drill} on {stack}, as visitors see it", title_justify="left", box=None, pad_edge=False)
     for name in ("request", "part", "due", "good %", "503/429", "broken", "median ms", "p99 ms", "slowest ms", "longest gap s"):
@@ -148,39 +118,48 @@ def table(stack: str, drill: str, found: list[Row]) -> Table:
 
 def main(
     drill: Annotated[str, typer.Argument(metavar="DRILL", help="One of `redis-topologies drill list`.", show_default=False)],
-    stack: StackOption,
+    stack_name: Annotated[str | None, typer.Option("--stack", help="With only one stack, it may be left out.")] = None,
     rate: Annotated[float, typer.Option(min=1, max=300, help="Requests per second.")] = 50,
     report: Annotated[Path | None, typer.Option("--report", metavar="DIR", help="Default: reports/STACK-DRILL-http.")] = None,
-    as_json: JsonOption = False,
-) -> int:
+    as_json: Annotated[bool, typer.Option("--json")] = False,
+    project: Path | None = None,
+    pulumi_stack: str | None = None,
+    outputs: Path | None = None,
+) -> None:
     """Run a drill while visitors use the shop, and show what they noticed."""
-    name = find(drill).name
+    stack = open_stack(stack_name, project=project, pulumi_stack=pulumi_stack, outputs=outputs)
     if not PYTHON.exists():
         raise Unreachable("examples/api/.venv is missing; run `bash toolchain/steps/api.sh`")
-    directory = report or ROOT / "reports" / f"{stack}-{name}-http"
-    connection = stack.connection()
+    directory = report or ROOT / "reports" / f"{stack.name}-{drill}-http"
     directory.mkdir(parents=True, exist_ok=True)
     results = directory / "http.jsonl"
-    command, variables = stack.command("drill", "run", name, "--no-up", "--report", str(directory))
     with tempfile.TemporaryDirectory() as private:
-        env = environment(Path(private), connection, RATE_LIMIT="1000000")
+        env = environment(Path(private), stack.connection, RATE_LIMIT="1000000")
         with service(env, directory / "service.log") as url, load(url, rate, results) as sending:
             print(f"the shop serves at {url}, {rate:g} requests per second; the drill begins", file=sys.stderr, flush=True)
-            code = run_drill(command, variables)
+            drilled = stack.drill(drill, report=directory, up=False, progress=lambda line: print(line, file=sys.stderr))
+            print(f"{drilled.result}: {drilled.summary}", file=sys.stderr)
             if sending.poll() is not None:
                 message = sending.stderr.read().decode() if sending.stderr else ""
                 raise Unreachable(f"the load ended early with {sending.returncode}: {message}")
     with results.open() as lines:
         seen: list[Result] = parse(lines)
-    found = rows(seen, *fault_window(directory / "history.jsonl"))
+    if not (windows := drilled.fault_windows()):
+        raise InvalidInput(f"the drill in {directory} ended before it healed its fault; its report says why")
+    found = rows(seen, *windows[0])
     (directory / "http.json").write_text(json.dumps(as_data(found), indent=2) + "\n")
     if as_json:
-        print_json(as_data(found))
+        print(json.dumps(as_data(found), indent=2))
     else:
-        make_console().print(table(stack.name, name, found))
-    return ExitCode(code) if code in list(ExitCode) else ExitCode.BROKEN
+        Console(width=None if sys.stdout.isatty() else 160).print(table(stack.name, drill, found))
+    raise typer.Exit(drilled.exit_code)
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGINT, signal.default_int_handler)
-    run(main)
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):  # the drill heals the stack after a KeyboardInterrupt
+        signal.signal(number, signal.default_int_handler)
+    try:
+        typer.run(main)
+    except ToolkitError as error:
+        print(error, file=sys.stderr)
+        sys.exit(error.exit_code)

@@ -16,9 +16,10 @@ from contextlib import redirect_stdout
 from dataclasses import fields
 from typing import Any
 
+import topologies
 from tests.unit.advice.test_diagnosis import PAGES, USERS, judged, key, shard
 from tests.unit.observations import formed, inventory_of, observed, silent
-from topologies import recipes
+from topologies import recipes, testing
 from topologies.backup.agent.metrics import metrics as backup_metrics
 from topologies.backup.agent.tasks import AgentState
 from topologies.byte_sizes import MIB
@@ -43,7 +44,7 @@ from topologies.spec.fields.stack import Spec
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 DOCUMENTED_NAMES = {
-    "topologies": ("Standalone", "Replication", "Sentinel", "Cluster"),
+    "topologies": topologies.__all__,
     "topologies.commands._command": ("JsonOption", "StackOption", "make_console", "print_json", "run"),
     "topologies.data.snapshot_digest": ("digest_snapshot",),
     "topologies.drills.definition": ("find",),
@@ -54,9 +55,9 @@ DOCUMENTED_NAMES = {
     "topologies.servers.application_client": ("application_client",),
     "topologies.servers.cluster_client": ("MappedCluster",),
     "topologies.stack.pulumi": ("load_access",),
-    "topologies.testing": ("sandbox", "Sandbox", "DockerUnavailable"),
+    "topologies.testing": testing.__all__,
 }
-"""What the docs and examples import, apart from the recipes."""
+"""What the docs and examples of any release import, apart from the recipes."""
 NEEDS_OTHER_LIBRARY = {"limits_library"}
 PRINTED_CLASSES = {
     "drift .drift[]": Drift,
