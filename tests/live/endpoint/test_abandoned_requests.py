@@ -3,6 +3,8 @@
 import socket
 from contextlib import ExitStack
 
+import pytest
+
 from tests.live.endpoint.plain_clients import SECONDS
 from tests.live.harness import engine
 from tests.waiting import wait_until
@@ -29,6 +31,7 @@ def replies(connection):
         return b""
 
 
+@pytest.mark.release
 def test_only_requests_whose_client_still_waits_are_run():
     with sandbox("replication", replicas=1, endpoint={"wait_seconds": SECONDS}) as stack, ExitStack() as held:
         endpoint = engine().containers.get(stack.access.inventory.endpoints[0].container)
