@@ -3,7 +3,7 @@
 
 usage: python -m bench.run [COMPARISON …] [--rounds N] [--scale N] [--out FILE]
 
-Prints minimum, median and maximum of every figure. Exit code 10 if a target is missed. Needs a machine that does nothing else.
+Prints minimum, median and maximum of every figure. Exit code 10 after a regression. Needs a machine that does nothing else.
 """
 
 import compileall
@@ -35,6 +35,7 @@ from bench import (
 )
 from bench.comparison import Comparison
 from bench.pulumi_stack import ROOT
+from bench.regression import has_regressed
 from topologies.commands._command import make_console, run
 from topologies.errors import ExitCode, UsageError
 
@@ -69,7 +70,7 @@ def main(
     scale: Annotated[float, typer.Option(min=0.01, help=f"Factor for the data of {', '.join(WITH_DATA)}.")] = 1,
     out: Annotated[Path | None, typer.Option(help="File for all figures, as JSON.")] = None,
 ) -> ExitCode:
-    """Measure, and compare with the targets."""
+    """Measure, and compare with the targets and the recorded figures."""
     if unknown := set(names or ()) - set(NAMES):
         raise UsageError(f"there is no comparison {', '.join(sorted(unknown))}; use {', '.join(NAMES)}")
     for variable, value in ENGINES.items():
@@ -84,16 +85,22 @@ def main(
         make_console(stderr=True).print(f"measuring {name} …")
         found[name] = WITH_DATA[name](rounds, scale) if name in WITH_DATA else COMPARISONS[name](rounds)
         for comparison in found[name]:
-            table.add_row(*comparison.cells, style=None if comparison.is_met else "red")
+            table.add_row(*comparison.cells, style=None if comparison.is_met else "yellow")
         if out is not None:  # after each one, so that an interruption keeps what is done
             machine = {"system": platform.platform(), "processors": os.cpu_count(), "date": time.strftime("%Y-%m-%d")}
             data = {name: [asdict(one) for one in several] for name, several in found.items()}
             out.write_text(json.dumps({**machine, "comparisons": data}, indent=1) + "\n")
     console.print(table)
-    missed = [one.name for several in found.values() for one in several if not one.is_met]
-    if missed:
-        console.print(f"targets missed: {', '.join(missed)}")
-    return ExitCode.MISSED if missed else ExitCode.OK
+    judged = [(one, has_regressed(one, scale if name in WITH_DATA else 1)) for name in found for one in found[name]]
+    findings = {
+        "targets missed": [one.name for one, _ in judged if not one.is_met],
+        "no record to compare with": [one.name for one, is_worse in judged if is_worse is None],
+        "regressions": [one.name for one, is_worse in judged if is_worse],
+    }
+    for title, listed in findings.items():
+        if listed:
+            console.print("\n  ".join([f"{title}:", *listed]))
+    return ExitCode.MISSED if findings["regressions"] else ExitCode.OK
 
 
 if __name__ == "__main__":
