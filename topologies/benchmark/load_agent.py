@@ -20,8 +20,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from topologies.benchmark.histogram import bucket_of
 from topologies.drills.load.client_agent import answer, serve
+from topologies.histogram import bucket_of
 from topologies.servers.connect import open_socket
 from topologies.servers.timeouts import Timeouts
 

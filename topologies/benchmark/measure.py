@@ -6,7 +6,6 @@ from collections.abc import Callable
 
 from redis.crc import key_slot
 
-from topologies.benchmark.histogram import added, percentile
 from topologies.benchmark.result import LoadSettings, Result, Round
 from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.load.client_containers import MAIN_OCTET, client_container
@@ -16,6 +15,7 @@ from topologies.drills.lock import load_lock
 from topologies.drills.steady_state import require_steady
 from topologies.errors import UsageError
 from topologies.health.slots import cluster_slots
+from topologies.histogram import added, percentile
 from topologies.hosts import owned_objects
 from topologies.stack.inventory import Access
 

@@ -1,11 +1,12 @@
 """Collects what the report draws: for each shard and side the writes over time, and the moments of faults and role changes."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
+from topologies import histogram
 from topologies.drills.events import Client, Fault, Lane, Operation, Phase, Record, Role, Shed
 from topologies.drills.judge.lost_writes import WriteLedger
-from topologies.drills.judge.statistics import LatencyHistogram
 from topologies.drills.judge.unavailability import MAIN, Place
 from topologies.drills.judge.verdict import SECOND
 
@@ -16,21 +17,31 @@ FIRST_WIDTH = 25_000_000
 class Cell:
     """The writes of one shard in one piece of time. `lost` counts acknowledged writes, which are in `ok` too."""
 
-    __slots__ = ("fail", "info", "latency", "lost", "ok")
+    __slots__ = ("fail", "info", "latency", "lost", "ok", "slowest")
 
     def __init__(self) -> None:
         self.ok = 0
         self.fail = 0
         self.info = 0
         self.lost = 0
-        self.latency = LatencyHistogram()
+        self.latency: Counter[int] = Counter()
+        self.slowest = 0
+
+    def add_latency(self, nanoseconds: int) -> None:
+        self.latency[histogram.bucket_of(nanoseconds / SECOND)] += 1
+        self.slowest = max(self.slowest, nanoseconds)
+
+    def percentile(self, share: float) -> int | None:
+        """A latency in nanoseconds, within 1 %; None without acknowledged writes."""
+        return min(self.slowest, round(histogram.percentile(self.latency, share) * SECOND)) if self.latency else None
 
     def merge(self, other: "Cell") -> None:
         self.ok += other.ok
         self.fail += other.fail
         self.info += other.info
         self.lost += other.lost
-        self.latency.merge(other.latency)
+        self.latency.update(other.latency)
+        self.slowest = max(self.slowest, other.slowest)
 
 
 class CellSeries:
@@ -64,7 +75,7 @@ class CellSeries:
         """Per cell the counts, and p50, p99 and maximum of the latency of acknowledged writes in ms (or None)."""
 
         def percentile(share: float) -> Sequence[float | None]:
-            return [_milliseconds(cell.latency.percentile(share)) for cell in self.cells]
+            return [_milliseconds(cell.percentile(share)) for cell in self.cells]
 
         return {
             "width": self.width / SECOND,
@@ -74,7 +85,7 @@ class CellSeries:
             "lost": [cell.lost for cell in self.cells],
             "p50": percentile(0.5),
             "p99": percentile(0.99),
-            "max": [_milliseconds(cell.latency.largest) if cell.latency.count else None for cell in self.cells],
+            "max": [_milliseconds(cell.slowest) if cell.latency else None for cell in self.cells],
         }
 
 
@@ -133,7 +144,7 @@ class Timeline:
         cell = self._cell(operation.lane, operation.start - operation.late)
         if operation.outcome == "ok":
             cell.ok += 1
-            cell.latency.add(operation.latency)
+            cell.add_latency(operation.latency)
         elif operation.outcome == "fail":
             cell.fail += 1
         else:

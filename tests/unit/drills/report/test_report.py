@@ -16,8 +16,8 @@ from tests.unit.drills.synthetic_history import Failover, Story, failover, write
 from topologies.drills.events import Damage, Fault, FinalRead, Lane, Marker, Operation, Phase, Stall
 from topologies.drills.history import read_history
 from topologies.drills.judge.evaluate import Criteria, Repetition, judge_history
-from topologies.drills.judge.statistics import LatencyHistogram, summarise
-from topologies.drills.judge.timeline import MAX_CELLS, CellSeries
+from topologies.drills.judge.statistics import summarise
+from topologies.drills.judge.timeline import MAX_CELLS, Cell, CellSeries
 from topologies.drills.judge.verdict import SECOND, Verdict
 from topologies.drills.report import html as report
 from topologies.drills.report import journal as journals
@@ -406,19 +406,19 @@ def test_the_page_comes_from_the_saved_journal_alone(tmp_path: Path) -> None:
 
 
 @given(st.lists(st.integers(1_000, 60_000_000_000), min_size=1), st.sampled_from([0.5, 0.9, 0.99, 1.0]))
-def test_percentiles_are_at_most_four_per_cent_high(values: list[int], share: float) -> None:
-    histogram = LatencyHistogram()
+def test_percentiles_are_within_one_per_cent(values: list[int], share: float) -> None:
+    cell = Cell()
     for value in values:
-        histogram.add(value)
+        cell.add_latency(value)
     exact = sorted(values)[max(0, -(-int(share * 1000) * len(values) // 1000) - 1)]
-    found = histogram.percentile(share)
+    found = cell.percentile(share)
     assert found is not None
-    assert exact <= found <= exact * 1.041 + 1
-    assert histogram.largest == max(values)
+    assert abs(found - exact) <= exact * 0.01 + 1
+    assert cell.slowest == max(values)
 
 
 def test_an_empty_histogram_has_no_percentile() -> None:
-    assert LatencyHistogram().percentile(0.5) is None
+    assert Cell().percentile(0.5) is None
 
 
 @given(st.lists(st.integers(0, 10**12), min_size=1, max_size=300))

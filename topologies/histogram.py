@@ -19,7 +19,7 @@ def seconds_of(bucket: int) -> float:
 
 
 def added(histograms: Iterable[Mapping[str, int]]) -> Counter[int]:
-    """Histograms, as JSON has them, as one."""
+    """Add up histograms that were read from JSON, where buckets are strings."""
     total: Counter[int] = Counter()
     for histogram in histograms:
         total.update({int(bucket): count for bucket, count in histogram.items()})
