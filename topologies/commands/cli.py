@@ -80,7 +80,7 @@ def require_running(container: str, engine: str) -> None:
 def main(
     stack: StackOption,
     arguments: Annotated[
-        list[str] | None, typer.Argument(metavar="[COMMAND …]", help="A command; without one the client is interactive.")
+        list[str] | None, typer.Argument(metavar="COMMAND", help="A command; without one the client is interactive.")
     ] = None,
     node: Annotated[str | None, typer.Option(metavar="NAME", help="The node; default: the primary.", show_default=False)] = None,
     user: Annotated[str, typer.Option(help="The user to log in as.")] = "admin",

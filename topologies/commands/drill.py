@@ -42,7 +42,7 @@ HEAL_SECONDS = 90.0
 ReportOption = Annotated[
     Path | None, typer.Option("--report", metavar="DIR", help="Where the report goes; default: reports/STACK-NAME.")
 ]
-RepeatOption = Annotated[int, typer.Option(min=1, max=1000, help="How often.")]
+RepeatOption = Annotated[int, typer.Option(min=1, max=1000, help="How many times to repeat the fault.")]
 SeedOption = Annotated[int | None, typer.Option(min=0, help="Repeats the random choices of an earlier run.")]
 RateOption = Annotated[
     float, typer.Option(min=0, help="Requests per second of all clients together; 0: as fast as answers come.")
@@ -72,14 +72,16 @@ PowerOffOption = Annotated[
         metavar="COMMAND", help="For lose-host: cuts the power of the machine {host}, for example `virsh destroy {host}`."
     ),
 ]
-PowerOnOption = Annotated[str | None, typer.Option(metavar="COMMAND", help="Gives it back.")]
+PowerOnOption = Annotated[str | None, typer.Option(metavar="COMMAND", help="Turns that machine on again.")]
 WithOption = Annotated[
     str | None,
     typer.Option("--with", metavar="COMMAND", help="Your own load: a shell line that gets REDIS_URL, and must exit with 0."),
 ]
-WarmUpOption = Annotated[float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Its least time before the fault.")]
+WarmUpOption = Annotated[
+    float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Its minimum run time before the fault.")
+]
 WithTimeoutOption = Annotated[
-    float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="Its time to end after the heal; then it gets SIGTERM.")
+    float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="How long it may run after the heal, until SIGTERM.")
 ]
 UpOption = Annotated[
     bool, typer.Option("--up/--no-up", help="Whether another `pulumi up` after the last repetition must keep all roles.")

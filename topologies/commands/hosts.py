@@ -1,12 +1,4 @@
-"""The Docker hosts over which a stack is spread.
-
-usage: redis-topologies hosts check --stack S
-       redis-topologies hosts join --stack S
-       redis-topologies hosts spread --stack S
-       redis-topologies hosts drain HOST --stack S
-       redis-topologies hosts resume HOST --stack S
-       redis-topologies hosts forget HOST --stack S [--accept-loss]
-"""
+"""The Docker hosts over which a stack is spread."""
 
 from dataclasses import asdict
 from typing import Annotated

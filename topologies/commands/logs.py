@@ -17,7 +17,7 @@ ENGINE_TIMEOUT_SECONDS = 15
 
 def main(
     stack: StackOption,
-    node: Annotated[str | None, typer.Argument(metavar="[NODE]", help="One node; default: all.", show_default=False)] = None,
+    node: Annotated[str | None, typer.Argument(metavar="NODE", help="One node; default: all.", show_default=False)] = None,
     follow: Annotated[bool, typer.Option("--follow", "-f", help="Print new lines until Ctrl-C, also across restarts.")] = False,
     tail: Annotated[int, typer.Option(min=1, metavar="N", help="Start with the last N lines of each node.")] = 100,
 ) -> ExitCode:

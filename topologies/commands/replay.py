@@ -36,7 +36,7 @@ def main(
     files: Annotated[
         list[Path],
         typer.Argument(
-            metavar="FILE...", help="For each shard of the source an RDB or append-only file (also gzip), or a folder of them."
+            metavar="FILE", help="For each shard of the source an RDB or append-only file (also gzip), or a folder of them."
         ),
     ],
     replace: Annotated[bool, typer.Option("--replace", help="Give up what the stack holds now.")] = False,
