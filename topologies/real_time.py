@@ -1,15 +1,14 @@
 """The part of the `time` module that a sandbox uses, unaffected by freezegun and time-machine.
 
 A sandbox runs in the process of a user's tests, which may fake the time, while its servers live in real time. With a fake clock,
-certificates would be invalid and deadlines would pass at once or never. The test's own clock is left as it is.
+certificates would seem invalid and deadlines would pass at once or never. The test's own clock is left as it is.
 """
 
 import sys
 import time as standard
-from datetime import UTC, datetime
 from time import sleep
 
-__all__ = ["monotonic", "now", "perf_counter", "sleep", "time"]
+__all__ = ["monotonic", "perf_counter", "sleep", "time"]
 
 _MONOTONIC = getattr(standard, "CLOCK_UPTIME_RAW", standard.CLOCK_MONOTONIC)
 """The clock behind `time.monotonic`, on macOS and on Linux."""
@@ -28,7 +27,3 @@ def time() -> float:
     if escape_hatch and escape_hatch.is_travelling():
         return float(escape_hatch.time.time())
     return standard.clock_gettime(standard.CLOCK_REALTIME)
-
-
-def now() -> datetime:
-    return datetime.fromtimestamp(time(), UTC)

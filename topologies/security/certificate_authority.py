@@ -6,7 +6,7 @@ private key.
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 
 from cryptography import x509
@@ -15,7 +15,6 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from topologies import real_time
 from topologies.security.certificate_lifetimes import AUTHORITY_LIFE, NODE_LIFE, renewal_time
 
 WITHOUT_HASH = (ed25519.Ed25519PrivateKey, ed448.Ed448PrivateKey)
@@ -80,7 +79,7 @@ def expiry(pem: str) -> datetime:
 
 def is_valid(certificate: x509.Certificate, now: datetime | None = None) -> bool:
     """Whether it has not expired, and is valid already: the clock may have been wrong when it was issued."""
-    return certificate.not_valid_before_utc <= (now or real_time.now()) < certificate.not_valid_after_utc
+    return certificate.not_valid_before_utc <= (now or datetime.now(UTC)) < certificate.not_valid_after_utc
 
 
 def has_signed(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
@@ -132,7 +131,7 @@ def _is_outdated(pem: str, reached_as: Iterable[str], authority: Authority, now:
         set(names) != {_general_name(one) for one in reached_as}
         or not has_signed(authority.certificate, certificate)
         or not is_valid(certificate, now)
-        or (now or real_time.now()).timestamp()
+        or (now or datetime.now(UTC)).timestamp()
         >= renewal_time(certificate.not_valid_before_utc.timestamp(), certificate.not_valid_after_utc.timestamp())
     )
 
@@ -145,7 +144,7 @@ def _builder(
     now: datetime | None,
     until: datetime | None = None,
 ) -> x509.CertificateBuilder:
-    began = now or real_time.now()
+    began = now or datetime.now(UTC)
     return (
         x509.CertificateBuilder()
         .subject_name(subject)

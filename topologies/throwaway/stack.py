@@ -34,6 +34,7 @@ from topologies.spec.load import spec_from_data
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Access, Credentials, Inventory
 from topologies.stack.ownership import THROWAWAY_OWNER
+from topologies.throwaway.certificates import issue_certificates
 from topologies.throwaway.isolation import isolated
 from topologies.throwaway.lease import create_carrier, hold_lease, lease_files, leased
 from topologies.throwaway.names import new_name
@@ -141,10 +142,7 @@ def _finish(jobs: Iterable[Future[Any]]) -> None:
 def _new_secrets(plan: Plan) -> _Secrets:
     made, certificates = credentials(user_names(plan.spec), {}, {}), NO_CERTIFICATES
     if plan.spec.tls.is_on:
-        from topologies.security.node_certificates import renewed  # noqa: PLC0415 - slow, and not every stack has TLS
-
-        issued = renewed({"stack": plan.stack, "names": certified_names(plan)}, {})
-        certificates = NodeCertificates(issued["ca"], issued["nodes"])
+        certificates = NodeCertificates(*issue_certificates(plan.stack, certified_names(plan)))
     return _Secrets(made["passwords"], made["logins"], certificates)
 
 

@@ -68,36 +68,38 @@ def test_run_waits_for_a_worker_that_starts_slowly(user):
     assert done.returncode == 0, done.stderr
 
 
-class TestDrills:
-    @pytest.fixture(scope="class")
-    def stack(self, tmp_path_factory):
-        with running_stack("wheel", {"topology": "standalone"}, tmp_path_factory.mktemp("stack")) as made:
-            yield made
+@pytest.fixture(scope="module")
+def stack(tmp_path_factory):
+    with running_stack("wheel", {"topology": "standalone"}, tmp_path_factory.mktemp("stack")) as made:
+        yield made
 
-    @pytest.fixture
-    def operator(self, user, stack):
-        return replace(user, env={**user.env, OUTPUTS_VARIABLE: stack.env[OUTPUTS_VARIABLE]})
 
-    @pytest.mark.parametrize(
-        ("line", "verdict", "words"),
-        [
-            ("python slow_worker.py", "true", "ran through the fault"),
-            pytest.param("trap 'exit 0' TERM; sleep 600 & wait", "unknown", "not seen to use Redis", marks=pytest.mark.full),
-        ],
-        ids=["connects late", "never connects"],
-    )
-    def test_a_drill_waits_for_the_command_and_not_for_other_applications(self, operator, stack, line, verdict, words):
-        options = ("--with", line, "--with-timeout=5", "--json")
-        with Writers(stack, count=2):
-            done = operator.attempt("redis-topologies", "drill", "run", "crash-restart", *options)
-        assert done.stdout, done.stderr
-        (command,) = json.loads(done.stdout)["commands"]
-        assert (command["verdict"], words in command["sentence"]) == (verdict, True), done.stdout
+@pytest.fixture
+def operator(user, stack):
+    return replace(user, env={**user.env, OUTPUTS_VARIABLE: stack.env[OUTPUTS_VARIABLE]})
 
-    def test_the_script_of_the_reference_runs_a_drill(self, operator, stack):
-        script = example("python.md", "python")
-        assert len(script.splitlines()) <= 10
-        done = operator.attempt("python", "-c", script.replace("shop", stack.name).replace("crash-primary", "crash-restart"))
-        assert done.stdout, done.stderr
-        journal = json.loads((operator.folder / "reports" / f"{stack.name}-crash-restart" / "journal.json").read_text())
-        assert done.stdout.startswith(f"{journal['result']}: {journal['summary']}\nwrites were refused for "), done.stderr
+
+@pytest.mark.parametrize(
+    ("line", "verdict", "words"),
+    [
+        ("python slow_worker.py", "true", "ran through the fault"),
+        pytest.param("trap 'exit 0' TERM; sleep 600 & wait", "unknown", "not seen to use Redis", marks=pytest.mark.full),
+    ],
+    ids=["connects late", "never connects"],
+)
+def test_a_drill_waits_for_the_command_and_not_for_other_applications(operator, stack, line, verdict, words):
+    options = ("--with", line, "--with-timeout=5", "--json")
+    with Writers(stack, count=2):
+        done = operator.attempt("redis-topologies", "drill", "run", "crash-restart", *options)
+    assert done.stdout, done.stderr
+    (command,) = json.loads(done.stdout)["commands"]
+    assert (command["verdict"], words in command["sentence"]) == (verdict, True), done.stdout
+
+
+def test_the_script_of_the_reference_runs_a_drill(operator, stack):
+    script = example("python.md", "python")
+    assert len(script.splitlines()) <= 10
+    done = operator.attempt("python", "-c", script.replace("shop", stack.name).replace("crash-primary", "crash-restart"))
+    assert done.stdout, done.stderr
+    journal = json.loads((operator.folder / "reports" / f"{stack.name}-crash-restart" / "journal.json").read_text())
+    assert done.stdout.startswith(f"{journal['result']}: {journal['summary']}\nwrites were refused for "), done.stderr
