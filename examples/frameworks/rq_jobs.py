@@ -11,7 +11,7 @@ queue = Queue("frameworks", connection=connection)
 jobs = [queue.enqueue(operator.mul, 6, number) for number in range(10)]
 worker = SimpleWorker([queue], connection=connection)
 assert worker.work(burst=True)
-assert [job.latest_result().return_value for job in jobs] == [6 * number for number in range(10)]
+assert [job.return_value() for job in jobs] == [6 * number for number in range(10)]
 assert Worker.count(connection=connection) == 0
-queue.empty()
+queue.empty()  # type: ignore[no-untyped-call]
 print("ok")

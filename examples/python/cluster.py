@@ -12,7 +12,7 @@ from redis.cluster import ClusterNode, RedisCluster
 @cache  # connected at the first call, so that the application can also start during a failover
 def client() -> RedisCluster:
     return RedisCluster(
-        startup_nodes=[ClusterNode(host, port) for host, port in side["startup_nodes"]],
+        startup_nodes=[ClusterNode(host, port) for host, port in side["startup_nodes"]],  # type: ignore[no-untyped-call]
         address_remap=lambda address: reachable(*address),
         require_full_coverage=False,  # the other shards work while one fails over
         retry=no_retry,

@@ -10,7 +10,7 @@ def client() -> redis.Redis:
     """The node with the role of primary; raises ConnectionError when there is none."""
     for node in nodes:
         try:
-            if node.execute_command("ROLE")[0] == "master":
+            if node.execute_command("ROLE")[0] == "master":  # type: ignore[no-untyped-call]
                 return node
         except (redis.ConnectionError, redis.TimeoutError):
             continue

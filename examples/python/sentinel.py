@@ -1,5 +1,8 @@
 """The client asks the sentinels for the primary whenever it opens a connection, and closes one that answers READONLY."""
 
+# redis-py before 8.2 has no type hints for Sentinel.
+# mypy: allow-untyped-calls
+
 from typing import Any
 
 import redis
@@ -14,12 +17,12 @@ class MappedSentinel(Sentinel):
         return reachable(*super().discover_master(service_name))
 
     def discover_slaves(self, service_name: str) -> list[tuple[str, int]]:
-        return [reachable(*address) for address in super().discover_slaves(service_name)]
+        return [reachable(str(host), int(port)) for host, port in super().discover_slaves(service_name)]
 
 
 options: dict[str, Any] = {**settings, "retry": no_retry}
 sentinel = MappedSentinel([tuple(address) for address in side["sentinels"]], sentinel_kwargs=options, **options)
-primary = sentinel.master_for(side["service"])
+primary: redis.Redis = sentinel.master_for(side["service"])
 
 
 def client() -> redis.Redis:

@@ -11,7 +11,7 @@ settings.configure(
         "default": {
             "BACKEND": "django_redis.cache.RedisCache",
             "LOCATION": f"redis://{to['service']}/0",
-            "OPTIONS": {"SENTINELS": sentinels, "SENTINEL_KWARGS": login, "CONNECTION_POOL_KWARGS": {**login, **patient}},
+            "OPTIONS": {"SENTINELS": sentinels, "SENTINEL_KWARGS": login, "CONNECTION_POOL_KWARGS": login | patient},
         }
     },
     SESSION_ENGINE="django.contrib.sessions.backends.cache",

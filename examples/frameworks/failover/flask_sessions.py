@@ -1,7 +1,7 @@
 """Flask-Session: each request changes a session."""
 
 from flask import Flask, session
-from flask_session import Session
+from flask_session import Session  # type: ignore[import-untyped]
 from measure import measure
 from patience import primary
 

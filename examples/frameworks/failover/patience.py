@@ -1,5 +1,8 @@
 """Settings with which a failover is a pause and no error, for every framework on redis-py. Copy this file."""
 
+# redis-py before 8.2 has no type hints for Sentinel.
+# mypy: allow-untyped-calls
+
 import json
 import os
 import random
@@ -55,9 +58,11 @@ login = {
     "socket_timeout": timing["command_seconds"],
 }
 sentinels = [tuple(address) for address in to["sentinels"]]
-patient = {"retry": Patience(timing["patience_seconds"]), "connection_class": CurrentPrimary}
+patient: dict[str, Any] = {"retry": Patience(timing["patience_seconds"]), "connection_class": CurrentPrimary}
 
 
 def primary(**more: Any) -> Redis:
     """A client that always talks to the current primary."""
-    return Sentinel(sentinels, sentinel_kwargs=login, **login, **more).master_for(to["service"], **patient)
+    sentinel = Sentinel(sentinels, sentinel_kwargs=login, **login, **more)
+    client: Redis = sentinel.master_for(to["service"], **patient)
+    return client
