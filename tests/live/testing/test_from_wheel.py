@@ -41,6 +41,7 @@ def user(tmp_path_factory):
     return shell
 
 
+@pytest.mark.release
 def test_a_session_fixture_gets_a_sandbox_and_only_a_spec_file_limits_rights(user):
     report = user.attempt("pytest", "session_app.py", "--junitxml=report.xml").stdout
     counts = counts_of(user.folder / "report.xml")
@@ -53,7 +54,9 @@ def test_a_fake_clock_reaches_neither_certificates_nor_deadlines(user):
     assert "3 passed" in user.run("pytest", "--tb=short", "fake_time.py")
 
 
-@pytest.mark.parametrize("tls", [pytest.param("off", marks=pytest.mark.full), "required"])
+@pytest.mark.parametrize(
+    "tls", [pytest.param("off", marks=pytest.mark.full), pytest.param("required", marks=pytest.mark.release)]
+)
 def test_the_cluster_clients_of_node_work_as_the_guide_shows(user, tls):
     for name in ("package.json", "package-lock.json"):
         shutil.copy(ROOT / "examples" / "node" / name, user.folder)
@@ -82,7 +85,7 @@ def operator(user, stack):
 @pytest.mark.parametrize(
     ("line", "verdict", "words"),
     [
-        ("python slow_worker.py", "true", "ran through the fault"),
+        pytest.param("python slow_worker.py", "true", "ran through the fault", marks=pytest.mark.release),
         pytest.param("trap 'exit 0' TERM; sleep 600 & wait", "unknown", "not seen to use Redis", marks=pytest.mark.full),
     ],
     ids=["connects late", "never connects"],
@@ -96,6 +99,7 @@ def test_a_drill_waits_for_the_command_and_not_for_other_applications(operator, 
     assert (command["verdict"], words in command["sentence"]) == (verdict, True), done.stdout
 
 
+@pytest.mark.release
 def test_the_script_of_the_reference_runs_a_drill(operator, stack):
     script = example("python.md", "python")
     assert len(script.splitlines()) <= 10
