@@ -13,7 +13,9 @@ from rich.console import Console
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.reshard import show_progress
 from topologies.errors import ExitCode, ToolkitError
+from topologies.health.observation import observe
 from topologies.health.problem_types import Problem
+from topologies.health.stored_copies import stale_copies
 from topologies.monitoring.operations import noted
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR
@@ -38,6 +40,9 @@ def main(
     """Find out what is wrong with a stack and repair it; data is given up only with --accept-loss."""
     access = stack.access()
     console = make_console()
+    if accept_loss:
+        for copy in stale_copies(observe(access), access.inventory).values():
+            make_console(stderr=True).print(f"warning: {copy.describe(time.time())}")
     if dry_run:
         assessment = assess(access, accept_loss)
         if as_json:

@@ -24,6 +24,7 @@ from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
+from topologies.health.stored_copies import list_kept_files, stale_copies
 from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
 from topologies.rotation.old_password_use import old_password_use
@@ -140,6 +141,9 @@ def with_backups(judged: StackVerdict, backups: BackupHealth | None) -> StackVer
 def judge(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
     """The verdict on the nodes of a stack, its backups and its monitoring."""
     judged, declared = examine(fleet, access, observation), access.inventory.declared
+    if judged.state is not StackState.OK:
+        ages = (copy.describe(observation.at) for copy in stale_copies(observation, access.inventory).values() if copy.keys)
+        judged = replace(judged, warnings=(*judged.warnings, *ages))
     if declared.backup.needs_agent:
         from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415 - slow, and not every stack needs it
 
@@ -159,11 +163,13 @@ def main(
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     access = stack.access()
-    with Fleet(access) as fleet, ThreadPoolExecutor(1) as pool:
+    with Fleet(access) as fleet, ThreadPoolExecutor(2) as pool:
         first = look(fleet, access.inventory)
-        of_hosts = pool.submit(host_hints, access.inventory, [node.name for node in first.answering])
+        running = [node.name for node in first.answering]
+        of_hosts = pool.submit(host_hints, access.inventory, running)
+        kept = pool.submit(list_kept_files, access.inventory, running)
         judged = judge(fleet, access, first)
-        hints = of_hosts.result()
+        hints = kept.result().hints + of_hosts.result()
         hints += tuple(use.describe(datetime.now(UTC)) for use in old_password_use(fleet, access.inventory))
         hints += _rotation_hints(stack, access.inventory)
         hints += tuple(version_notes(access.inventory.engine.name, access.inventory.engine.version))
@@ -172,7 +178,7 @@ def main(
         if watch:
             _watch(fleet, access, hints, as_json, interval)
         if as_json:
-            print_json(data(first, access.inventory, judged, hints))
+            print_json(data(first, access.inventory, judged, hints) | {"kept_files": list(map(asdict, kept.result().folders))})
         elif first.answering:
             make_console().print(view(first, access.inventory, judged, hints), crop=False)
         else:

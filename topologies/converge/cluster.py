@@ -16,6 +16,7 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
+from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed, NotOurs
 from topologies.health.cluster_problems import line_problem, view_differences
 from topologies.health.observation import NodeState, Observation
@@ -285,7 +286,7 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
             seconds = _failover_seconds(members.inventory)
             waits.append(Wait(key, f"{', '.join(followers)} to take over from {label}", 2 * seconds))
             if not members.silent and all(_is_replaced(members, line) for line in lines):
-                best = max(followers, key=lambda name: _offset(members.states[name]))
+                best = choose_successor([members.states[name] for name in followers], members.inventory).name
                 # Nobody votes for the successor of a primary without slots, and there is nothing to lose.
                 command = ("CLUSTER", "FAILOVER", "FORCE" if any(line.slots for line in lines) else "TAKEOVER")
                 actions.append(Action(best, (command,), f"{best} takes over from {label}, whose volume is gone", seconds))
@@ -300,10 +301,6 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
 def _is_replaced(members: _Members, line: ClusterNode) -> bool:
     """Whether the node cannot come back: another one has its address, or it has none any more."""
     return "noaddr" in line.flags or members.inventory.at(line.address) is not None
-
-
-def _offset(state: NodeState) -> int:
-    return state.replication.offset if state.replication else 0
 
 
 def _orphaned(members: _Members, slots: Slots) -> Slots:

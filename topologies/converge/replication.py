@@ -8,6 +8,7 @@ not settle in time is settled here.
 from collections.abc import Iterator
 
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
+from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed
 from topologies.health.observation import PRIORITY, NodeState, Observation
 from topologies.health.replication_problems import is_chained
@@ -116,9 +117,9 @@ def watched_primary(observation: Observation, inventory: Inventory) -> str | Non
 
 
 def _sentinels_decide(nodes: list[NodeState], primaries: list[NodeState], observation: Observation, inventory: Inventory) -> bool:
-    """Whether sentinels watch a node of this stack, and there is a primary or a node with data to promote."""
+    """Whether sentinels watch a node of this stack, and there is a primary or a node that they may promote."""
     watching = inventory.sentinel is not None and watched_primary(observation, inventory) is not None
-    return watching and bool(primaries or any(holds_data(node) for node in nodes))
+    return watching and bool(primaries or any(holds_data(node) and not node.is_stale for node in nodes))
 
 
 def _leave_to_sentinels(primaries: list[NodeState], observation: Observation, inventory: Inventory, overdue: Overdue) -> Decision:
@@ -198,7 +199,7 @@ def _copy_and_allow_promotion(node: NodeState, primary: NodeState, overdue: Over
     """Wait for a replica to copy its data, and to allow its promotion then: sentinels read that only every 10 s."""
     if node.replication and not node.replication.link_up:
         return decision(waits=[Wait("links", f"{node.name} to copy the data of {primary.name}")])
-    if not node.unpromotable:
+    if not node.unpromotable or primary.unconfirmed:
         return decision()
     wait = Wait(f"{node.name} promotable", f"{node.name} to allow its promotion", PROMOTABLE_SECONDS)
     allow = Action(node.name, (("CONFIG", "SET", PRIORITY, ORDINARY),), f"{node.name} may be promoted again ({PRIORITY})")
@@ -227,11 +228,12 @@ def _promote(nodes: list[NodeState], observation: Observation, inventory: Invent
     """Promote a node when all answer and none is primary: the one with the newest data, or the first one without any data."""
     holders = [node for node in nodes if holds_data(node)]
     if holders:
-        best = max(holders, key=lambda node: (_offset(node), node.keys, -nodes.index(node)))
+        best = choose_successor(holders, inventory)
         empty = [node.name for node in nodes if not holds_data(node)]
         others = ", ".join(f"{n.name} {_offset(n)}" for n in holders if n is not best)
+        held = "data that may be outdated" if best.is_stale else "the newest data"
         why = (f"{', '.join(empty)} came back empty, and " if empty else "no node is primary, and ") + (
-            f"{best.name} holds the newest data (offset {_offset(best)}, {best.keys} keys{'; ' + others if others else ''})"
+            f"{best.name} holds {held} (offset {_offset(best)}, {best.keys} keys{'; ' + others if others else ''})"
         )
     else:
         chosen = watched_primary(observation, inventory) or nodes[0].name

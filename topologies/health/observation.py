@@ -108,7 +108,7 @@ class NodeState:
     """What was found out about one node; `problem` says why nothing could be, `foreign` that a stranger answers.
 
     `unconfirmed`: it came back and takes no writes as primary until the sentinels or other nodes have seen it, or its peers
-    agree (topologies/node/confirm.sh). `unpromotable`: sentinels never promote it, because it has not copied its data yet.
+    agree (topologies/node/confirm.sh). `unpromotable`: sentinels never promote it, because it is not in sync yet.
     `libraries`: function libraries of a cluster node, each with a digest of its code. `closed_for`: the backup of an unfinished
     restore; applications are locked out until it ends. `forgets_at_stop`: it keeps its data in memory alone. `certificate`: what
     it shows, None without TLS.
@@ -147,6 +147,12 @@ class NodeState:
     @property
     def is_primary(self) -> bool:
         return self.info is not None and self.info.replication.role == "primary"
+
+    @property
+    def is_stale(self) -> bool:
+        """A replica that has not been in sync since its start: its data may be of any age (topologies/node/promotion.sh)."""
+        link = self.replication
+        return link is not None and (link.has_never_synced or (self.unpromotable and not self.is_primary and not link.link_up))
 
     @property
     def is_unplaced(self) -> bool:

@@ -43,6 +43,12 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
         names = tuple(sorted(followed))
         return PlainProblem("no_answer", names, f"{', '.join(names)} cannot be asked from here, but its replicas follow it")
     blank = tuple(node.name for node in data if node.is_unplaced)
+    holders = [node for node in data if node.keys]
+    if all(node.is_stale for node in holders) and any(not node.is_unplaced for node in holders):
+        names = tuple(node.name for node in holders)
+        text = f"there is no primary; not in sync since the start, and so not promoted: {', '.join(names)}"
+        remedy = f"{UP}; if the primary is lost for good: {SWITCHOVER}" if silent else SWITCHOVER
+        return PlainProblem("no_primary", names, text, StackState.DOWN, remedy)
     if blank:
         text = f"there is no primary; without a role yet: {', '.join(blank)}"
         return PlainProblem("no_primary", blank, text, StackState.DOWN)

@@ -49,21 +49,26 @@ replace() {
     mv "$1.new" "$1" || die "cannot write $1: is the disk full?"
 }
 
+# whole_lines FILE: without the zeros and the unfinished last line that a crash may leave.
+whole_lines() { { tr -d '\000' < "$1"; echo; } | sed '$d'; }
+
 # in_present_subnet FILE: the file of a server, with the addresses that its stack has now. After `down` and `up` that may have another subnet, in
 # which the last part of each address is the same. The file tells the former one, because the server has announced itself there.
 in_present_subnet() {
     former=$(sed -nE 's/^(replica-announce-ip|sentinel announce-ip) "?([0-9.]+)\.[0-9]+"?$/\2/p' "$1" | tail -n 1)
-    sed "s/ ${former:-${ADDRESS%.*}}\./ ${ADDRESS%.*}./" "$1"
+    whole_lines "$1" | sed "s/ ${former:-${ADDRESS%.*}}\./ ${ADDRESS%.*}./"
 }
 
 certificate_lines() {
     [ "$TLS_MODE" = off ] || printf 'tls-cert-file %s/tls.pem\ntls-key-file %s/tls.pem\n' "$config" "$config"
 }
 
-# Who this server is, in its process title; also that it is closed for a restore (topologies/servers/closed_for_restore.py).
+# Who this server is, in its process title; also that it is closed for a restore (topologies/servers/closed_for_restore.py),
+# and which replication history its files hold completely (kept_files.sh).
 identity() {
     printf '%s redis-topologies:%s/%s' '{title} {listen-addr} {server-mode}' "$STACK" "$NODE"
     [ ! -s "$DATA/fenced" ] || printf ' closed-for-restore:%s' "$(head -n 1 "$DATA/fenced")"
+    [ -z "${continues:-}" ] || printf ' continues:%s' "$continues"
 }
 
 seconds() { read -r up _ < /proc/uptime && printf '%s\n' "${up%.*}"; }

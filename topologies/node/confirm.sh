@@ -55,7 +55,7 @@ sentinel_view() {
 
 sentinel_views() { for sentinel in $SENTINELS; do sentinel_view "$sentinel" "$1" & done; wait; }
 
-# decide_by_sentinels VIEWS WAITED_SECONDS: `follow ADDRESS` when a majority names another primary, `accept` writes, or `wait`.
+# decide_by_sentinels VIEWS WAITED_SECONDS: `follow ADDRESS` when a majority names another primary, `accept` writes, `accept alone`, or `wait`.
 # Sentinels that are silent, or name somebody who is not primary any more, are waited for as long as a failover takes.
 decide_by_sentinels() {
     majority=$(majority_of "$1")
@@ -65,7 +65,8 @@ decide_by_sentinels() {
         echo accept
     else
         case $majority in
-            '' | seen | unseen) if [ "$2" -ge "$FAILOVER_BOUND_SECONDS" ]; then echo accept; else echo wait; fi ;;
+            '') if [ "$2" -ge "$FAILOVER_BOUND_SECONDS" ]; then echo "accept $ALONE"; else echo wait; fi ;;
+            seen | unseen) if [ "$2" -ge "$FAILOVER_BOUND_SECONDS" ]; then echo accept; else echo wait; fi ;;
             *) echo "follow $majority" ;;
         esac
     fi
@@ -83,7 +84,7 @@ decide_by_peers() {
         echo accept
     elif [ "$(says other "$1")" -gt 0 ] || [ "$(says unsure "$1")" -gt 0 ]; then
         echo wait
-    elif [ "$(how_many "$1")" -eq "$(set -- $PEERS; echo $#)" ]; then
+    elif [ "$(how_many "$1")" -eq "$(echo "$PEERS" | wc -w)" ]; then
         echo accept
     elif [ "$2" -ge "$PEERS_SECONDS" ]; then
         echo "accept $ALONE"
@@ -95,6 +96,7 @@ decide_by_peers() {
 # member_view ADDRESS ID: what another node of the cluster makes of this one, which has that id. `failed`: somebody may be elected in its place,
 # or was. Nothing: it is silent, or loads its data.
 member_view() {
+    # shellcheck disable=SC2046 # one argument for each word
     set -- $(ask admin "$1" "$PORT" CLUSTER NODES | tr -d '\r' | grep "^$2 ")
     flags=${3:-} slots=${9:-}
     case ,$flags,$slots in
@@ -126,7 +128,7 @@ decide_by_members() {
 }
 
 accept_writes() {
-    declared=$(sed -n 's/^min-replicas-to-write //p' "$shared/declared.conf" | tail -n 1)
+    declared=$(declared_value min-replicas-to-write)
     until [ "$(me CONFIG SET min-replicas-to-write "${declared:-0}")" = OK ]; do
         alive || return
         sleep 0.1
@@ -134,17 +136,35 @@ accept_writes() {
     say "$1 after $(($(now_ms) - began_ms)) ms: min-replicas-to-write is ${declared:-0} again"
 }
 
-# Runs beside the server until it is settled whether this node is still the primary.
-confirm_primary() {
-    began_ms=$(now_ms)
-    until me PING | grep -q PONG; do
+set_title() { me CONFIG SET proc-title-template "$(identity)${1:+ $1}" >/dev/null; }
+
+follow() {
+    [ "$(peer_view "$1")" != mine ] || return 1
+    say "$1 took over meanwhile: following it"
+    me REPLICAOF "$1" "$LINK_PORT" >/dev/null
+}
+
+# Sentinels see no priority in a server that calls itself primary, so they would promote a replaced one while its successor is down.
+# It refuses REPLICAOF while it loads its data, so they are locked out until then.
+await_answer() {
+    began_ms=$(now_ms) replaced_by=''
+    until me PING | grep -qE 'PONG|MASTERDOWN'; do
         alive || return
         sleep 0.1
+        [ "$TOPOLOGY,$replaced_by" = sentinel, ] && me PING | grep -q LOADING && replaced_by=$(majority_of_sentinels) &&
+            [ -n "$replaced_by" ] && { me ACL SETUSER sentinel off; me CLIENT KILL USER sentinel; } >/dev/null
     done
+    [ -z "$replaced_by" ] || { follow "$replaced_by"; me ACL SETUSER sentinel on >/dev/null; }
+}
+
+# Runs beside the server until it is settled whether this node is still the primary. Sentinels that return late may still know better.
+confirm_primary() {
+    alone=''
     answering=$(seconds)
     [ "$TOPOLOGY" != cluster ] || sleep "$NOTICED_SECONDS"
     while alive; do
         if [ "$(me ROLE | head -n 1)" = slave ]; then
+            [ -z "$alone" ] || set_title
             accept_writes "another node took over" # nobody writes to a replica; this is for the day when it is promoted
             me CONFIG REWRITE >/dev/null
             return
@@ -164,30 +184,18 @@ confirm_primary() {
                 decision=$(decide_by_peers "$views" "$waited")
                 ;;
         esac
-        case $decision in
-            accept*)
-                [ "$decision" = accept ] || me CONFIG SET proc-title-template "$(identity) $ALONE" >/dev/null
-                accept_writes "still primary (the others say: $(printf '%s ' $views))" && return
+        still_primary="still primary (the others say: $(printf '%s' "$views" | tr '\n' ' '))"
+        case $alone,$decision in
+            ,accept) accept_writes "$still_primary"; return ;;
+            yes,accept) set_title; return ;;
+            ,"accept $ALONE")
+                alone=yes
+                set_title "$ALONE"
+                accept_writes "$still_primary"
+                [ "$TOPOLOGY" = sentinel ] || return
                 ;;
-            follow*)
-                say "${decision#follow } took over meanwhile: following it"
-                me REPLICAOF "${decision#follow }" "$LINK_PORT" >/dev/null
-                ;;
-            *) if [ "$waited" -lt 60 ]; then sleep 0.1; else sleep 1; fi ;;
+            *,follow*) follow "${decision#follow }" && continue ;;
         esac
-    done
-}
-
-# Runs beside a server that started without data under Sentinel, with `replica-priority 0` (role.sh). Without that, a sentinel promotes a replica
-# that has copied nothing yet when the primary fails just then; the primary comes back as its replica, and all data is gone (seen).
-allow_promotion_when_synced() {
-    while alive; do
-        case $(me INFO replication | grep -E '^(role|master_link_status):' | tr -d '\r' | tr '\n' ' ') in
-            role:master* | *master_link_status:up*)
-                [ "$(me CONFIG GET replica-priority | tail -n 1)" != 0 ] || me CONFIG SET replica-priority 100 >/dev/null
-                return
-                ;;
-        esac
-        sleep 0.1
+        if [ "$waited" -lt 60 ]; then sleep 0.1; else sleep 0.5; fi
     done
 }

@@ -1,5 +1,26 @@
 # Data files that a server must not load, and those that it refuses to load.
 
+# Temporary files of a snapshot, a rewrite, a full sync or a configuration file. Their writer is dead, and no server reads or deletes them.
+remove_leftovers() {
+    for path in "$DATA"/temp-*.rdb "$DATA"/temp-*.aof "$DATA"/appendonlydir/temp-* "$DATA"/nodes.conf.tmp-*; do
+        [ -f "$path" ] && rm -f "$path" && say "removed ${path##*/}, which a crash has left"
+    done
+}
+
+# A server refuses to start with half a nodes.conf, and with an empty one it forgets who it is. Its peers update an older one.
+is_whole_cluster_state() { tail -n 1 "$1" 2>/dev/null | grep -qaxE 'vars currentEpoch [0-9]+ lastVoteEpoch [0-9]+'; }
+
+back_up_cluster_state() {
+    [ -e "$DATA/nodes.conf" ] && cp "$DATA/nodes.conf" "$DATA/last-nodes.new" && is_whole_cluster_state "$DATA/last-nodes.new" &&
+        mv "$DATA/last-nodes.new" "$DATA/last-nodes.conf"
+}
+
+repair_cluster_state() {
+    [ -e "$DATA/nodes.conf" ] && ! is_whole_cluster_state "$DATA/nodes.conf" && is_whole_cluster_state "$DATA/last-nodes.conf" || return 0
+    replace "$DATA/nodes.conf" "$(cat "$DATA/last-nodes.conf")"
+    say "nodes.conf was half-written: starting with its last whole version"
+}
+
 # set_aside PATH…: into the folder `unused`, in place of what was set aside under the same name before.
 set_aside() {
     for path in "$@"; do
@@ -14,7 +35,7 @@ set_aside() {
 set_aside_files_of_former_node() {
     grep -qx 'left the stack' "$DATA/identity" 2>/dev/null || return 0
     set_aside "$DATA/appendonlydir" "$DATA/dump.rdb" "$DATA"/*.conf "$DATA/fenced" "$DATA/restored" "$DATA/start-anyway"
-    rm -f "$DATA/identity"
+    rm -rf "$DATA/pinned" "$DATA/identity"
 }
 
 # save_points FILE: yes or no, by a configuration file; empty when it does not say.
@@ -85,7 +106,7 @@ damaged_file() {
         [ ! -e "$DATA/dump.rdb" ] || is_whole "$DATA/dump.rdb" || echo "$DATA/dump.rdb"
     elif [ -e "$manifest" ]; then # file NAME seq NUMBER type KIND …
         files=$(sed -n 's/^file \([^ ]*\) seq .*/\1/p' "$manifest")
-        [ -n "$files" ] || echo "$manifest"
+        if [ -z "$files" ] || [ "$(tail -c 1 "$manifest" | wc -l)" -eq 0 ]; then echo "$manifest" && return; fi
         for file in $files; do is_whole "$DATA/appendonlydir/$file" || { echo "$DATA/appendonlydir/$file" && return; }; done
     fi
 }
@@ -119,5 +140,6 @@ set_aside_damaged_files() {
     aside=$DATA/damaged-$(date -u +%Y%m%dT%H%M%SZ)
     mkdir -p "$aside" || return 0
     for file in dump.rdb appendonlydir; do [ ! -e "$DATA/$file" ] || mv "$DATA/$file" "$aside/"; done
+    rm -rf "$DATA/pinned" # links to the same files (kept_files.sh)
     say "$damaged is damaged: all data files are kept in $aside, and this node copies its data from $primary"
 }

@@ -132,6 +132,8 @@ info_is_due_soon() {
     fi
     [ "$period" = "$wanted" ] || ask admin "$1" "$SENTINEL_PORT" SENTINEL DEBUG info-period "$wanted" >/dev/null
     period=$wanted
+    # The sentinel may not have heard yet that a replica which has just started is in sync (promotion.sh).
+    [ "$(printf '%s\n' "$replicas" | sed -n '/^slave-priority$/{n;p;}' | sort -u)" != 0 ] || return 1
     [ $((oldest - youngest)) -le 150 ] && [ "$oldest" -ge 480 ] && [ "$oldest" -le 590 ]
 }
 
@@ -169,7 +171,8 @@ hand_over_sentinel() {
     done
     # Everything is on the replicas already: do not wait for their next report while clients hang on this node.
     me CONFIG SET shutdown-timeout 0 >/dev/null
-    say "$peer was promoted by $accepted"
+    successor=$peer
+    say "$successor was promoted by $accepted"
 }
 
 sentinels_know() {

@@ -1,5 +1,7 @@
 # Decides the role with which a data node starts, and writes server.conf. The server keeps its role in its own files (nodes.conf, replicaof).
 
+declared_value() { sed -n "s/^$1 //p" "$shared/declared.conf" | tail -n 1; }
+
 # The `replicaof` line of the last run; empty for a primary. With TLS the others have another port, except for the placeholder.
 kept_role() {
     in_present_subnet "$DATA/server.conf" |
@@ -26,7 +28,7 @@ primary_elsewhere() {
     fi
 }
 
-# peer_view PEER: the state of another node in plain replication, as one word; empty when it does not answer.
+# peer_view PEER: the state of another node, as one word; empty when it does not answer.
 # primary:ADDRESS: it serves as primary; unsure: it came back as primary, and nobody has confirmed it (confirm.sh);
 # mine: it follows this node; other: it follows another one; blank: it has no role yet.
 peer_view() {
@@ -48,10 +50,10 @@ peer_view() {
 
 peer_views() { for peer in $PEERS; do peer_view "$peer" & done; wait; }
 
-# The primary that more than half of the sentinels name, unless it is this node.
+# The primary that more than half of the sentinels name, unless it is this node or follows it: two nodes that follow each other never sync.
 majority_of_sentinels() {
     new=$(majority_of "$(for sentinel in $SENTINELS; do ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL get-master-addr-by-name "$SERVICE" | head -n 1; done)")
-    [ "$new" = "$ADDRESS" ] || echo "$new"
+    [ "${new:-$ADDRESS}" = "$ADDRESS" ] || [ "$(peer_view "$new")" = mine ] || echo "$new"
 }
 
 # majority_of ANSWERS: the line that more than half of the sentinels answered; empty when there is none.
@@ -132,7 +134,7 @@ wait_for_failover() {
 # overwrites its snapshot; one that starts with `no` loads a snapshot that may be old. So a node starts with the value of its last run, which
 # server.conf contains, and on a new volume with the declared one.
 settle_append_only() {
-    declared=$(sed -n 's/^appendonly //p' "$shared/declared.conf" | tail -n 1)
+    declared=$(declared_value appendonly)
     append_only=$(last_append_only)
     # shellcheck disable=SC2012 # the server names these files
     log=$(ls -t "$DATA"/appendonlydir/*.aof 2>/dev/null | head -n 1)
@@ -144,9 +146,6 @@ settle_append_only() {
     [ "$append_only" = "$declared" ] ||
         say "appendonly is $declared, but the data is as with $append_only: starting so, the next \`pulumi up\` switches"
 }
-
-# shellcheck disable=SC2010 # the server names these files
-has_data() { ! has_lost_its_log && ls "$DATA"/appendonlydir/*.aof "$DATA/dump.rdb" 2>/dev/null | grep -q .; }
 
 # Settings of this node alone: its identity, its certificate, its ports and the address that it announces.
 own_lines() {
@@ -203,8 +202,6 @@ settle_role() {
         cluster) [ -n "$restored" ] || ! was_primary || held=yes ;;
     esac
     settle_append_only
-    empty= # confirm.sh
-    [ "$TOPOLOGY" != sentinel ] || [ -z "$role" ] || has_data || empty=yes
     ln -sf "$shared/loading.acl" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
     replace "$DATA/server.conf" "$(
         [ -z "$role" ] || printf '%s\n' "$role"
@@ -212,8 +209,8 @@ settle_role() {
         own_lines
         [ -z "$append_only" ] || printf 'appendonly %s\n' "$append_only"
         close_for_restore
+        promotion_bar | cut -d ' ' -f 1,2
         [ -z "$held" ] || hold_line
-        [ -z "$empty" ] || echo 'replica-priority 0'
     )"
 }
 
@@ -223,7 +220,7 @@ write_identity() {
     version=$("$(server_binary)" --version)
     version=${version#*v=}
     case $TOPOLOGY in cluster) databases=cluster-databases default=1 ;; *) databases=databases default=16 ;; esac
-    databases=$(sed -n "s/^$databases //p" "$shared/declared.conf" | tail -n 1)
+    databases=$(declared_value "$databases")
     replace "$DATA/identity" "$(
         printf 'stack=%s\ntopology=%s\nnode=%s\nshards=%s\nengine=%s\nversion=%s\ndatabases=%s\nindex=%s\n' \
             "$STACK" "$TOPOLOGY" "$NODE" "$SHARDS" "$ENGINE" "${version%% *}" "${databases:-$default}" "${INDEX:-}"

@@ -12,6 +12,7 @@ shared=${config%/*}/$KIND
 umask 077
 
 . "$scripts/data_files.sh"
+remove_leftovers
 set_aside_files_of_former_node
 if [ "$KIND" = sentinel ]; then
     . "$scripts/sentinel.sh"
@@ -20,11 +21,16 @@ if [ "$KIND" = sentinel ]; then
 else
     . "$scripts/role.sh"
     . "$scripts/confirm.sh"
+    . "$scripts/promotion.sh"
+    . "$scripts/kept_files.sh"
     . "$scripts/handover.sh"
     . "$scripts/password_login.sh"
     . "$scripts/modules.sh"
     set_aside_unused_files
     cut_zero_tail
+    repair_cluster_state
+    prune_kept_files
+    pin_at_start || say "cannot link the data files into $PINNED: a full sync would replace them without keeping a copy"
     settle_role
     write_identity
     # shellcheck disable=SC2046 # one argument for each word
@@ -46,7 +52,7 @@ rewrite_field_expiries() {
 }
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }
 
-stopping='' left=''
+stopping='' left='' watcher='' reviewed=''
 on_stop() {
     [ -z "$stopping" ] || return 0
     stopping=yes
@@ -54,6 +60,8 @@ on_stop() {
         . "$config/node.env" # topology and peers may have changed since the start
         ! may_load_modules || note_modules
         if has_left; then left=yes; else hand_over; rewrite_field_expiries; fi
+        kill "$watcher" 2>/dev/null
+        ! review_pin || reviewed=yes
     fi
     kill -TERM "$server" 2>/dev/null
 }
@@ -62,9 +70,11 @@ trap on_stop TERM INT
 "$@" &
 server=$!
 if [ "$KIND" != sentinel ]; then # logins first: a primary that accepts writes lets every application in
-    { allow_password_login; [ -z "${held:-}" ] || confirm_primary; } &
+    { [ -z "$held" ] || await_answer; allow_password_login; [ -z "$held" ] || confirm_primary; } &
+    allow_promotion_when_synced &
+    watch_files &
+    watcher=$!
 fi
-[ -z "${empty:-}" ] || allow_promotion_when_synced &
 [ "$KIND" = sentinel ] || ! may_load_modules || watch_modules &
 # `wait` returns early when the trap ran, so wait again until the server itself is gone.
 while :; do
@@ -74,6 +84,7 @@ while :; do
 done
 if [ -n "$stopping" ]; then
     say "stopped with status $status"
+    [ -z "$reviewed" ] || [ "$status" -ne 0 ] || pin_at_stop
     [ "$KIND" = sentinel ] || { linger; set_aside_unused_files; }
 elif [ "$KIND" != sentinel ] && [ "$status" -eq 1 ]; then # how a server ends that cannot load its data
     set_aside_damaged_files

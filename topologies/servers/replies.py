@@ -106,6 +106,7 @@ class Replication:
     """A data node's place in replication, as the server itself reports it. `offset` is its own position in bytes.
 
     A primary that was promoted tells with which history and at which offset that was: `promoted_from`, `promoted_at`.
+    A replica `has_never_synced` when it has had no link to a primary since its start; only INFO tells that.
     """
 
     role: DataRole
@@ -118,6 +119,7 @@ class Replication:
     replicas: tuple[ConnectedReplica, ...] = ()
     promoted_from: str = ""
     promoted_at: int = -1
+    has_never_synced: bool = False
 
 
 @dataclass(frozen=True)
@@ -312,6 +314,7 @@ def _replication(fields: dict[str, str]) -> Replication:
         primary_port=int(fields.get("master_port", "0")),
         link_up=fields.get("master_link_status") == "up",
         sync_in_progress=fields.get("master_sync_in_progress") == "1",
+        has_never_synced=fields.get("master_link_down_since_seconds") == "-1",
     )
 
 

@@ -58,7 +58,7 @@ def test_an_empty_node_that_ran_with_a_log_keeps_it(tmp_path: Path) -> None:
 ASKED = """
 in_present_subnet() { cat "$1"; }
 say() { :; }; replace() { printf '%s\\n' "$2" > "$1"; }
-. "$1"; . "${1%/*}/confirm.sh"
+. "$1"; . "${1%/*}/confirm.sh"; . "${1%/*}/promotion.sh"
 primary_elsewhere() { echo $ELSEWHERE; }
 wait_for_failover() { touch "$DATA/waited"; }
 own_lines() { :; }

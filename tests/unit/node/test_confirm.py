@@ -16,7 +16,7 @@ BOUND_SECONDS = 9
 
 def shell(script: str, *arguments: str, **environment: str) -> str:
     env = {**os.environ, "SENTINELS": SENTINELS, "PEERS": PEERS, "FAILOVER_BOUND_SECONDS": str(BOUND_SECONDS), **environment}
-    command = ["sh", "-uc", f'. "${{0%/*}}/role.sh"; . "$0"; {script}', str(CONFIRM), *arguments]
+    command = ["sh", "-uc", f'. "${{0%/*}}/role.sh"; . "${{0%/*}}/promotion.sh"; . "$0"; {script}', str(CONFIRM), *arguments]
     return subprocess.run(command, env=env, capture_output=True, text=True, check=True).stdout.strip()
 
 
@@ -26,10 +26,10 @@ def shell(script: str, *arguments: str, **environment: str) -> str:
         ("seen seen seen", 0, "accept"),
         ("seen seen", 0, "accept"),  # the third is silent
         ("seen", 0, "wait"),
-        ("seen", BOUND_SECONDS, "accept"),
+        ("seen", BOUND_SECONDS, "accept alone"),
         ("", 0, "wait"),
         ("", BOUND_SECONDS - 1, "wait"),
-        ("", BOUND_SECONDS, "accept"),  # nobody is there who could replace it
+        ("", BOUND_SECONDS, "accept alone"),  # nobody is there who could replace it
         ("seen seen unseen", 0, "wait"),  # with a quorum of 1 the third could begin a failover by itself
         ("seen unseen unseen", BOUND_SECONDS, "accept"),
         ("seen seen busy", 0, "wait"),
@@ -184,33 +184,55 @@ def test_replicas_and_other_primaries_are_asked_whether_they_take_a_primary_for_
 
 SYNC = """
 alive() { [ -s "$ANSWERS" ]; }
-sleep() { :; }
+sleep() { sed -i 1d "$ANSWERS"; }
+field() { sed -n "s/^$1://p"; }
+peer_view() { me INFO | field view; }
 me() {
     case $1 in
-        INFO) head -n 1 "$ANSWERS" | tr ' ' '\\n'; sed -i 1d "$ANSWERS" ;;
-        CONFIG) [ "$2" = GET ] && echo 0 || echo "$4" >> "$SENT" ;;
+        INFO) head -n 1 "$ANSWERS" | tr ' ' '\\n' ;;
+        CONFIG) [ "$2" = GET ] && echo 0 || { echo "$4" >> "$SENT"; echo OK; } ;;
     esac
 }
 allow_promotion_when_synced
 """
 STUBS = 'in_present_subnet() { cat "$1"; }; say() { :; }; own_lines() { :; }; replace() { printf \'%s\\n\' "$2" > "$1"; }'
-SYNCING = "role:slave master_link_status:down"
-
-
-@pytest.mark.parametrize("end", ["role:slave master_link_status:up", "role:master"])
-def test_a_replica_may_be_promoted_only_when_it_has_copied_its_data(end: str, tmp_path: Path) -> None:
-    answers, sent = tmp_path / "answers", tmp_path / "sent"
-    sent.touch()
-    for lines, priorities in (([SYNCING] * 3, []), ([SYNCING] * 3 + [end, "more"], ["100"])):
-        answers.write_text("\n".join(lines) + "\n")
-        shell(SYNC, ANSWERS=str(answers), SENT=str(sent))
-        assert sent.read_text().split() == priorities
+LINK = f"role:slave master_host:{OTHER} master_link_status"
+NEVER, LOST = (f"{LINK}:down master_link_down_since_seconds:{seconds}" for seconds in (-1, 0))
+CONFIRMED = f"view:primary:{OTHER}"
 
 
 @pytest.mark.parametrize(
-    ("topology", "has_data", "held"), [("sentinel", False, True), ("sentinel", True, False), ("replication", False, False)]
+    ("polls", "is_allowed"),
+    [
+        ([NEVER, f"{NEVER} {CONFIRMED}"], False),
+        ([NEVER, f"{LINK}:up {CONFIRMED}"], True),
+        ([f"{NEVER} {CONFIRMED}", LOST], True),
+        ([f"{NEVER} view:unsure", f"{LINK}:up view:unsure", f"{LOST} {CONFIRMED}"], False),
+        (["role:master view:unsure", NEVER], False),
+        (["role:master view:primary:127.0.0.1"], True),
+    ],
 )
-def test_under_sentinel_a_replica_without_data_starts_as_one_that_is_never_promoted(
+def test_a_node_gets_its_declared_priority_once_it_is_in_sync_with_a_confirmed_primary(
+    polls: list[str], is_allowed: bool, tmp_path: Path
+) -> None:
+    answers, sent = tmp_path / "answers", tmp_path / "sent"
+    sent.touch()
+    answers.write_text("\n".join(polls) + "\n")
+    (tmp_path / "declared.conf").write_text("replica-priority 7\n")
+    shell(SYNC, ANSWERS=str(answers), SENT=str(sent), TOPOLOGY="sentinel", shared=str(tmp_path))
+    assert sent.read_text().split() == ["7"] * is_allowed
+
+
+@pytest.mark.parametrize(("view", "followed"), [("", OTHER), ("unsure", OTHER), ("mine", "")])
+def test_the_node_that_sentinels_name_is_not_followed_when_it_follows_this_one(view: str, followed: str) -> None:
+    script = f"ask() {{ echo {OTHER}; }}; peer_view() {{ echo {view}; }}; majority_of_sentinels"
+    assert shell(script, ADDRESS=ME, SENTINEL_PORT="26379", SERVICE="main") == followed
+
+
+@pytest.mark.parametrize(
+    ("topology", "has_data", "held"), [("sentinel", False, True), ("sentinel", True, True), ("replication", False, False)]
+)
+def test_under_sentinel_a_replica_starts_as_one_that_is_never_promoted(
     topology: str, has_data: bool, held: bool, tmp_path: Path
 ) -> None:
     (tmp_path / "declared.conf").write_text("appendonly yes\n")

@@ -1,0 +1,26 @@
+"""Which replica `up` may promote when the primary's data is gone. Pure."""
+
+from collections.abc import Sequence
+
+from topologies.errors import CheckFailed
+from topologies.health.observation import NodeState
+from topologies.stack.inventory import Inventory
+
+
+def choose_successor(candidates: Sequence[NodeState], inventory: Inventory) -> NodeState:
+    """The most advanced candidate that has been in sync since its start; the first of equals.
+
+    Raises CheckFailed when all are stale, unless the spec accepts loss or none has keys. The only copy of a node without a
+    role is not refused: nothing says that it was a replica.
+    """
+    best = max(candidates, key=lambda node: (not node.is_stale, node.replication.offset if node.replication else 0, node.keys))
+    is_only_copy = len(candidates) == 1 and best.is_unplaced
+    if not best.is_stale or is_only_copy or inventory.declared.change.accept_loss or not any(node.keys for node in candidates):
+        return best
+    copies = ", ".join(f"{node.name} ({node.keys:,} keys)" for node in candidates)
+    raise CheckFailed(
+        f"stack {inventory.stack} lacks a primary, and nobody was promoted: {copies} may be outdated, because none has been in "
+        f"sync since its start. Bring back the primary's volume, or see their ages with `redis-topologies status --stack "
+        f"{inventory.stack}` and promote one: `redis-topologies switchover --stack {inventory.stack} --takeover --to "
+        f"{best.name}`. With change.accept_loss, `up` promotes {best.name}"
+    )
