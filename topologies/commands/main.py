@@ -56,13 +56,19 @@ GROUPS = {
         ),
         "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
         "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
-        "recover": Listed("Repair what an interrupted Pulumi left.", ("--stack cluster",)),
+        "recover": Listed("Repair an interrupted or outdated Pulumi state.", ("--stack cluster",)),
     },
     "Back up and move data": {
         "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
         "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --from latest --replace",)),
-        "archive": Listed("Show and restore points in time.", ("ranges --stack cluster",)),
-        "migrate": Listed("Move in from a running Redis without downtime.", ("plan --from redis://10.0.0.5:6379 --to shop",)),
+        "archive": Listed(
+            "Show and restore points in time.",
+            ("ranges --stack cluster", "restore --stack cluster --at 2026-05-04T12:00:00Z --replace"),
+        ),
+        "migrate": Listed(
+            "Move in from a running Redis without downtime.",
+            ("plan --from redis://10.0.0.5:6379 --to shop", "run --from redis://10.0.0.5:6379 --to shop", "cut-over --to shop"),
+        ),
         "replay": Listed(
             "Load RDB or append-only files into a stack.", ("--stack single dump.rdb", "--stack single --replace /var/lib/redis")
         ),

@@ -20,6 +20,7 @@ from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.errors import CheckFailed, UsageError
 from topologies.health.problem_types import shorten
+from topologies.hosts.state_guard import current_access
 from topologies.monitoring.operations import noted
 from topologies.reshard.description import consequences, headline
 from topologies.reshard.key_mover import Progress
@@ -70,7 +71,7 @@ def main(
     if by not in ("slots", "keys", "bytes") or way not in ("auto", "keys"):
         raise UsageError(f"--by is slots, keys or bytes, --way is auto or keys; got {by} and {way}")
     measure: Measure = by  # type: ignore[assignment]  # checked above
-    access = stack_of(context, stack).access()
+    access = current_access(stack_of(context, stack))
     proposal = propose(access, parse_weights(weights), measure, method="keys" if way == "keys" else None)
     if as_json and plan:
         print_json(plan_json(proposal))
@@ -96,7 +97,7 @@ def resume_command(
     as_json: JsonOption = False,
 ) -> None:
     """Continue a move that was interrupted, on this or on another machine."""
-    access = stack_of(context, stack).access()
+    access = current_access(stack_of(context, stack))
     with _moving(access) as (report, watch):
         result = resume(access, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json)
@@ -112,7 +113,7 @@ def abort_command(
     as_json: JsonOption = False,
 ) -> None:
     """Stop a move: half-moved slots are finished, all others stay where they are."""
-    access = stack_of(context, stack).access()
+    access = current_access(stack_of(context, stack))
     with _moving(access) as (report, watch):
         result = abort(access, back, limits(stall_ms, rate_mb), report, watch)
     show_result(result, as_json)

@@ -36,6 +36,7 @@ from topologies.commands.replay import show as show_copy
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
+from topologies.hosts.state_guard import current_access
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
 from topologies.stack.spec_project import SpecStack
@@ -91,7 +92,7 @@ def main(
         _restore_into_new(backups_of(stack), backup, shards, receiver, as_json)
     else:
         backups = backups_of(stack)
-        target = receiver.access()
+        target = current_access(receiver)
         if shards is not None:
             require_shards(target.inventory, shards)
         manifest = run_job(backups, Show(backup, to_restore=True))

@@ -9,7 +9,7 @@ import typer
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, InvalidInput, Unreachable, UsageError
 from topologies.health.observation import observe
-from topologies.hosts.state_guard import require_current_state
+from topologies.hosts.state_guard import current_access
 from topologies.rotation.progress import is_unfinished
 from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.rotation.schedule import What, what_is_due
@@ -43,8 +43,7 @@ def main(
     if user and what != "passwords":
         raise UsageError("--user goes with `passwords` only")
     console = make_console(stderr=True)
-    access = stack.access()
-    require_current_state(stack)
+    access = current_access(stack)
     take_over_settings(stack)
     settings = access.inventory.declared.rotation
     grace_seconds = seconds_of(settings.grace) if grace is None else grace

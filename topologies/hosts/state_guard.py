@@ -20,7 +20,7 @@ from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.generation import Generation
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE, read_record
 from topologies.stack.program_project import SavedStack
-from topologies.stack.stack import Stack
+from topologies.stack.stack import DeployedAccess, Stack
 from topologies.stack.state_copy import StateCopy
 from topologies.stack.state_resources import State, outputs_of, own_resources, resources_in
 
@@ -145,6 +145,13 @@ def require_current_state(stack: Stack) -> None:
     """Raises OlderState. Saved outputs have no state to compare."""
     if not isinstance(stack, SavedStack):
         StateGuard.of(stack).require_current()
+
+
+def current_access(stack: Stack) -> DeployedAccess:
+    """For commands that change servers: an older inventory may lack nodes. Raises OlderState."""
+    access = stack.access()
+    require_current_state(stack)
+    return access
 
 
 def answering_engines(hosts: Mapping[str, HostSpec]) -> list[docker.DockerClient]:

@@ -76,7 +76,7 @@ class StateOnHost:
         """A container with the volume at CONFIG. The carrier is one already, which saves creating another."""
         carriers = [container for container in self._containers if f"/redis-{self._stack}-carrier" in container["Names"]]
         if carriers and volume == self._config:
-            yield self._client.containers.get(carriers[0]["Id"])
+            yield self._client.containers.prepare_model(carriers[0])
             return
         labels, mounts = owned_objects.labels(VOLUME_WRITER, self._stack), [Mount(volume, CONFIG, writable=True)]
         description = ContainerDescription(image=self._image, command=["true"], labels=labels, mounts=mounts)
