@@ -21,12 +21,16 @@ MISREPORTED_BY_PODMAN = ("capabilities", "securityOpts", "tmpfs", "ulimits", "sy
 
 
 def container_resource(
-    name: str, description: ContainerDescription, outputs: Mapping[str, pulumi.Input[str]], opts: pulumi.ResourceOptions
+    name: str,
+    description: ContainerDescription,
+    outputs: Mapping[str, pulumi.Input[str]],
+    opts: pulumi.ResourceOptions,
+    has_ulimits: bool = False,
 ) -> docker.Container:
     """A running container. `outputs` take the place of names of image, volumes and network, so that it depends on those.
 
     An input that is added or changed here replaces the nodes of every stack. The provider cannot limit `pids`, and removes
-    anonymous volumes with their container.
+    anonymous volumes with their container. `has_ulimits`: it exists, with the declared ones (`present_ulimits.py`).
     """
     if description.device_rules or description.oom_score or description.auto_remove or description.open_stdin:
         raise ValueError(f"the Pulumi resource {name} cannot have device_rules, oom_score, auto_remove or open_stdin")
@@ -38,7 +42,11 @@ def container_resource(
         path = source if source and source.startswith("/") else None
         named = resolved(source) if source and not path else None
         return docker.ContainerVolumeArgs(
-            volume_name=named, host_path=path, container_path=target, read_only=not writable or None
+            volume_name=named,
+            host_path=path,
+            container_path=target,
+            read_only=not writable or None,
+            selinux_relabel="z" if path else None,
         )
 
     labels = dict(description.labels)
@@ -46,6 +54,8 @@ def container_resource(
         # A real change of an ignored input must still replace the container, which then gets the new value.
         ignored = repr((description.capabilities, description.tmpfs, description.ulimits, description.sysctls))
         labels[f"{LABEL_PREFIX}.settings"] = hashlib.sha256(ignored.encode()).hexdigest()[:16]
+    # The engine merges its own defaults into these two, and the provider would replace the container on every update.
+    merged = ["logOpts", "ulimits"] if has_ulimits or not description.ulimits else ["logOpts"]
     network = docker.ContainerNetworksAdvancedArgs(
         name=resolved(description.network), ipv4_address=description.address, aliases=list(description.aliases) or None
     )
@@ -86,7 +96,7 @@ def container_resource(
         healthcheck=_health_check(description.health) if description.health else None,
         must_run=True,
         wait=False,
-        opts=ignoring,
+        opts=pulumi.ResourceOptions.merge(ignoring, pulumi.ResourceOptions(ignore_changes=merged)),
     )
 
 

@@ -1,6 +1,6 @@
 """The containers of a stack's endpoint."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 import pulumi
 import pulumi_docker as docker
@@ -18,6 +18,7 @@ def endpoint_containers(
     network: docker.Network,
     configurations: Sequence[pulumi.Resource],
     parent: pulumi.Resource,
+    with_ulimits: Collection[str] = (),
 ) -> list[docker.Container]:
     """One on each of the `hosts`; none without `endpoint` in the spec. They are replaced one after the other."""
     containers: list[docker.Container] = []
@@ -33,5 +34,6 @@ def endpoint_containers(
             plan.config_volume: delayed([*configurations, *containers[-1:]], plan.config_volume),
         }
         opts = on_host.merge(pulumi.ResourceOptions(depends_on=[host.config], delete_before_replace=True))
-        containers.append(container_resource(plan.resource_name(entry.name), endpoint_description(plan, entry), inputs, opts))
+        description, has_ulimits = endpoint_description(plan, entry), entry.name in with_ulimits
+        containers.append(container_resource(plan.resource_name(entry.name), description, inputs, opts, has_ulimits))
     return containers

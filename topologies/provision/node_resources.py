@@ -52,6 +52,7 @@ def node_container(
     volume: docker.Volume,
     depends_on: Sequence[pulumi.Resource],
     parent: pulumi.Resource,
+    has_ulimits: bool = False,
 ) -> docker.Container:
     opts = pulumi.ResourceOptions(
         parent=parent,
@@ -63,4 +64,4 @@ def node_container(
         custom_timeouts=pulumi.CustomTimeouts(create="10m", delete="10m"),
     )
     outputs = {plan.image: host.image.image_id, node.volume: volume.name, plan.network: network.name}
-    return container_resource(plan.resource_name(node.name), node_description(plan, node), outputs, opts)
+    return container_resource(plan.resource_name(node.name), node_description(plan, node), outputs, opts, has_ulimits)
