@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.live.harness import ROOT, Stack, throw_away_stack, worker_number
-from topologies.hosts.docker_client import DEFAULT_ADDRESS
+from topologies.hosts.docker_context import DEFAULT_ADDRESS
 
 SCRIPT = ROOT / "tests/live/three_hosts.sh"
 NAMES = {"container": "{{.Names}}", "volume": "{{.Name}}"}

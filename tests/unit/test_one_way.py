@@ -8,9 +8,11 @@ from topologies.paths import PACKAGE
 
 RULES = {
     "create containers from a ContainerDescription": (
-        r"\.containers\.(run|create)\(|\.create_container(_from_config)?\(|docker\.Container\(|\"run\", \"--rm\"",
+        r"\.containers\.(run|create)\(|\.create_container(_from_config|\()|docker\.Container\(|\"run\", \"--rm\"",
         {
             "hosts/container.py",
+            "hosts/container_description.py",
+            "hosts/images/image_build.py",  # container.py needs it for missing images
             "provision/container_resource.py",
             "hosts/node_containers.py",  # a temporary replica is a copy of a node's container
             "provision/config_volume.py",  # the carrier never starts

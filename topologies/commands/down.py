@@ -7,6 +7,7 @@ import typer
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import deployed_from, spec_argument
+from topologies.hosts.engine_affinity import on_its_engine
 from topologies.provision.take_down import Data, take_down, take_down_program
 from topologies.stack.find_project import project_for_files
 from topologies.stack.program_project import ProgramProject
@@ -23,8 +24,9 @@ def main(
     """Take a stack down; FILE names it by its spec. -v shows Pulumi's own output; other options go to `pulumi destroy`."""
     file, options = spec_argument(take_verbose(context.args))
     if file:
-        return take_down(deployed_from(project_for_files(project_options(context)), file, stack), data, options)
+        target = deployed_from(project_for_files(project_options(context)), file, stack)
+        return take_down(on_its_engine(target), data, options)
     project = project_of(context, stack)
     if isinstance(project, ProgramProject):
         return take_down_program(project, data, options, stack)
-    return take_down(project.stack(stack), data, options)
+    return take_down(on_its_engine(project.stack(stack)), data, options)

@@ -12,6 +12,8 @@ from topologies.commands.status import COLOURS, judge
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.health.observation import look
 from topologies.health.problem_types import StackState
+from topologies.hosts.docker_context import DockerEndpoint, use_endpoint
+from topologies.hosts.engine_affinity import engine_of
 from topologies.pulumi_cli.failures import NoStack
 from topologies.servers.node_connections import Fleet
 from topologies.stack.find_project import find_project, project_for_files
@@ -42,8 +44,7 @@ def main(as_json: JsonOption = False) -> ExitCode:
     Ends with 10 when a stack that is up is degraded or down, and with 20 when the state of one is unknown.
     """
     stacks, unreadable = known_stacks()
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        rows = [*pool.map(row_of, stacks), *unreadable]
+    rows = [*rows_of(stacks), *unreadable]
     if as_json:
         print_json([asdict(row) for row in rows])
     elif rows:
@@ -70,6 +71,26 @@ def known_stacks() -> tuple[list[Stack], list[Row]]:
         except ToolkitError as error:
             unreadable.append(Row("", str(project.folder), StackState.UNKNOWN, f"unknown: {error}"))
     return [stacks[name] for name in sorted(stacks)], unreadable
+
+
+def rows_of(stacks: list[Stack]) -> list[Row]:
+    """One Docker engine after the other, because a process uses one at a time."""
+    by_engine: dict[DockerEndpoint, list[Stack]] = {}
+    rows = []
+    for stack in stacks:
+        try:
+            by_engine.setdefault(_engine(stack), []).append(stack)
+        except ToolkitError as error:
+            rows.append(Row(stack.name, str(stack.project.folder), StackState.UNKNOWN, f"unknown: {error}"))
+    for engine, group in by_engine.items():
+        use_endpoint(engine)
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            rows += pool.map(row_of, group)
+    return sorted(rows, key=lambda row: row.stack)
+
+
+def _engine(stack: Stack) -> DockerEndpoint:
+    return engine_of(stack.name, lambda: stack.owner)
 
 
 def row_of(stack: Stack) -> Row:

@@ -1,12 +1,5 @@
 """Moves in from a running Redis or Valkey while applications go on writing.
 
-usage: redis-topologies migrate plan --from redis://USER@HOST:PORT [--to STACK]     look at the source, and write a spec that fits
-       redis-topologies migrate run --from redis://USER@HOST:PORT --to STACK        copy everything, and pass on what changes
-       redis-topologies migrate cut-over --to STACK                                 stop writes on the source, and open the stack
-       redis-topologies migrate back --to STACK                                     return to the source, with what was written
-       since redis-topologies migrate confirm --to STACK                                  forget the source: no return any more
-       redis-topologies migrate abandon --to STACK                                  give it up before the cut-over
-
 A source can also be a stack: --from stack:NAME.
 
 The password of the source comes from REDIS_SOURCE_PASSWORD, from --password-file or from a prompt, never from the command line.
@@ -131,7 +124,7 @@ def plan(
     facts = read_facts(found)
     console = make_console(stderr=True)
     console.print(describe_source(found, facts))
-    target = project_of(context, stack).stack(stack) if stack else None
+    target = stack_of(context, stack) if stack else None
     if target and (not isinstance(target, SpecStack) or target.is_declared):
         spec = with_present_version(target)
         notes = (*unfit(facts, spec), *stack_problems(found, target))
@@ -288,7 +281,8 @@ def not_compared(keys: int, fields: int) -> str:
 def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
     """The source at an address; asks for the password when one is needed and none was given. Stacks have their own login."""
     if url.startswith(STACK):
-        return stack_as_source(stack_of(context, url.removeprefix(STACK)).access())
+        name = url.removeprefix(STACK)  # not `stack_of`: the command stays on the Docker engine of the target
+        return stack_as_source(project_of(context, name).stack(name).access())
     address = SourceAddress.parse(url)
     login, sentinel_password = _login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
     try:

@@ -6,6 +6,8 @@ from itertools import pairwise
 import typer
 
 from topologies.commands._command import new_app
+from topologies.hosts.engine_affinity import on_its_engine
+from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.find_project import find_project
 from topologies.stack.program_project import ProgramProject
 
@@ -15,9 +17,12 @@ app = new_app()
 @app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True}, options_metavar="ARGUMENTS")
 def main(context: typer.Context) -> int:
     """Run `pulumi ARGUMENTS` in the project that other commands use here, with its backend and passphrase."""
-    project = find_project(named_stack(context.args))
-    workspace = project.home.workspace if isinstance(project, ProgramProject) else project.workspace
-    return workspace.run_in_terminal(context.args)
+    project = find_project(name := named_stack(context.args))
+    if isinstance(project, ProgramProject):
+        return project.home.workspace.run_in_terminal(context.args)
+    if name and STACK_NAME.fullmatch(name):
+        on_its_engine(project.stack(name))
+    return project.workspace.run_in_terminal(context.args)
 
 
 def named_stack(arguments: Sequence[str]) -> str | None:

@@ -9,6 +9,7 @@ from topologies.commands._command import NameOption, new_app, project_of, projec
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
+from topologies.hosts.engine_affinity import on_its_engine
 from topologies.provision.bring_up import bring_up
 from topologies.provision.bring_up_program import bring_up_program
 from topologies.stack.find_project import project_for_files
@@ -38,10 +39,10 @@ def main(
     file, options = spec_argument(take_verbose(context.args))
     if file:
         target = stack_of_file(project_for_files(project_options(context)), file, stack)
-        return bring_up(target, options, changes, Path(file).resolve(), may_switch_file=stack is not None)
+        return bring_up(on_its_engine(target), options, changes, Path(file).resolve(), may_switch_file=stack is not None)
     project = project_of(context, stack)
     if isinstance(project, ProgramProject):
         return bring_up_program(project, options, stack, changes)
     if SPEC_KEY in changes:
         raise UsageError("name another spec as an argument: `redis-topologies up FILE --stack NAME`")
-    return bring_up(project.stack(stack), options, changes)
+    return bring_up(on_its_engine(project.stack(stack)), options, changes)

@@ -3,10 +3,10 @@
 import os
 from collections.abc import Iterable
 
-from docker.context import ContextAPI
-
 from topologies.errors import InvalidInput
-from topologies.hosts.docker_client import address_of, is_local
+from topologies.hosts.docker_client import address_of, endpoint_of, is_local
+from topologies.hosts.docker_context import DEFAULT_CONTEXT, context_endpoint, is_same_address
+from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.spec.host_names import LOCAL_HOST
 
 KEPT = ("DOCKER_CONFIG", "DOCKER_HOST")
@@ -16,25 +16,28 @@ KEPT_FOR_TCP = ("DOCKER_CERT_PATH", "DOCKER_TLS", "DOCKER_TLS_VERIFY")
 def docker_command(host: str = LOCAL_HOST) -> list[str]:
     """How a `docker` command begins that acts like `docker_client(host)`, whatever the user's shell says.
 
-    The engine is named, because only the command knows contexts. All other DOCKER_ variables are removed: with
+    The engine is named, and all other DOCKER_ variables are removed: with
     DOCKER_CONTENT_TRUST or DOCKER_DEFAULT_PLATFORM, for example, it asks a registry for images that were built here.
     """
-    address = address_of(host)
+    endpoint = endpoint_of(host)
+    address = endpoint.address
+    bypass_proxy_for_engine(address)
     kept = KEPT if is_local(address) else (*KEPT, *KEPT_FOR_TCP)
     unset = [word for name in sorted(os.environ) if name.startswith("DOCKER_") and name not in kept for word in ("-u", name)]
-    return [*(("env", *unset) if unset else ()), "docker", "--host", address]
+    tls = [f"{name}={value}" for name, value in endpoint.variables.items() if name in KEPT_FOR_TCP]
+    return [*(("env", *unset, *tls) if unset or tls else ()), "docker", "--host", address]
 
 
 def require_no_other_context(hosts: Iterable[str]) -> None:
     """Raises InvalidInput when DOCKER_CONTEXT names another engine than one of `hosts`, given as to `docker_client`.
 
-    Pulumi's provider prefers that variable even to a host that it is given, and nothing else here follows it.
+    Pulumi's provider prefers that variable even to a host that it is given. Our commands unset it; plain `pulumi` does not.
     """
     if not (name := os.environ.get("DOCKER_CONTEXT")):
         return
-    context = ContextAPI.get_context(name) if name != "default" else None  # the provider knows stored contexts only
+    context = context_endpoint(name) if name != DEFAULT_CONTEXT else None  # the provider knows stored contexts only
     for address in map(address_of, hosts):
-        if context is None or context.Host != address:
+        if context is None or not is_same_address(context.address, address):
             raise InvalidInput(
                 f"DOCKER_CONTEXT is {name}, which Pulumi would use instead of the Docker engine at {address}; run `unset "
                 "DOCKER_CONTEXT`, and set DOCKER_HOST if you mean another engine"

@@ -18,14 +18,14 @@ from docker.utils import kwargs_from_env
 
 from topologies.errors import Unreachable
 from topologies.hosts import podman
-from topologies.hosts.docker_context import context_address
+from topologies.hosts.docker_context import DockerEndpoint, chosen_endpoint
+from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
 from topologies.spec.host_names import LOCAL_HOST
 
 if TYPE_CHECKING:  # the models take long to load, and this module is on the way of every first `pulumi up`
     from topologies.spec.fields.stack import HostSpec
 
-DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
 LOCAL_SCHEMES = ("unix://", "npipe://")
 SSH = "ssh://"
 CONNECT_SECONDS = 5.0
@@ -33,9 +33,13 @@ TIMEOUT_SECONDS = 120
 """Limit for one answer: stopping a node takes up to its stop timeout."""
 
 
+def endpoint_of(host: str) -> DockerEndpoint:
+    """Raises Unreachable when the user's Docker context cannot be read."""
+    return chosen_endpoint() if host == LOCAL_HOST else DockerEndpoint(host)
+
+
 def address_of(host: str = LOCAL_HOST) -> str:
-    """The address of a Docker host."""
-    return (os.environ.get("DOCKER_HOST") or context_address() or DEFAULT_ADDRESS) if host == LOCAL_HOST else host
+    return endpoint_of(host).address
 
 
 def use_no_certificates() -> None:
@@ -67,6 +71,11 @@ class _Connection(docker.APIClient):
 
     address = ""
     is_podman = False
+
+    def prepare_request(self, request: requests.Request) -> requests.PreparedRequest:
+        # No proxy, and no REQUESTS_CA_BUNDLE in place of the engine's ca.pem. Set here: the constructor sends a request.
+        self.trust_env = False
+        return super().prepare_request(request)
 
     def send(self, request: requests.PreparedRequest, **options: Any) -> requests.Response:
         try:
@@ -128,8 +137,14 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
 
     `timeout_seconds` limits each answer. `host` is LOCAL_HOST or an address such as ssh://user@machine. Raises Unreachable.
     """
-    address = address_of(host)
-    environment = {**os.environ, "DOCKER_HOST": address}
+    return connect(endpoint_of(host), timeout_seconds, is_chosen=host == LOCAL_HOST)
+
+
+def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = False) -> docker.DockerClient:
+    """`docker_client` for an endpoint. Programs that this process starts afterwards reach it without a proxy, too."""
+    address = endpoint.address
+    bypass_proxy_for_engine(address)
+    environment = {**os.environ, **endpoint.variables}
     if address.startswith(SSH):
         environment = {"DOCKER_HOST": f"unix://{forward(address) / SOCKET}"}
     try:
@@ -151,7 +166,7 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
         if isinstance(error, TLSParameterError):
             raise Unreachable(
                 f"there are no certificates for the Docker engine at {address}: DOCKER_CERT_PATH must be a folder with ca.pem, "
-                f"cert.pem and key.pem, and is {os.environ.get('DOCKER_CERT_PATH') or 'not set'}"
+                f"cert.pem and key.pem, and is {environment.get('DOCKER_CERT_PATH') or 'not set'}"
             ) from None
         if "CERTIFICATE_VERIFY_FAILED" in str(error):
             raise Unreachable(_refused_certificate(address, str(error))) from None
@@ -160,7 +175,7 @@ def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.D
                 f"the Docker engine at {address} wants a certificate: set DOCKER_TLS_VERIFY=1, and DOCKER_CERT_PATH to a folder "
                 "with ca.pem, cert.pem and key.pem"
             ) from None
-        if host != LOCAL_HOST:
+        if not is_chosen:
             raise Unreachable(f"no Docker engine answers at {address}: {' '.join(str(error).split())}") from None
         raise Unreachable(
             f"no Docker engine answers at {address}; start it, or set DOCKER_HOST to one that runs "
@@ -183,10 +198,7 @@ def _refused_certificate(address: str, error: str) -> str:
     if re.search(r"key identifier|key usage|basic constraints", reason, re.IGNORECASE):
         remedy = "issue the certificates again with that extension, which Python 3.13 and later require"
     else:
-        remedy = (
-            "DOCKER_CERT_PATH must have the ca.pem that signed it, and REQUESTS_CA_BUNDLE must not be set, because it takes the "
-            "place of that file"
-        )
+        remedy = "DOCKER_CERT_PATH must have the ca.pem that signed it"
     return f"the certificate of the Docker engine at {address} was not accepted ({reason}): {remedy}"
 
 

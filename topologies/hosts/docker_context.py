@@ -1,31 +1,113 @@
-"""Follows the context of the `docker` command, as Colima, Docker Desktop and rootless Docker set it."""
+"""Finds the engine that the user's `docker` command talks to: DOCKER_HOST, else DOCKER_CONTEXT, else the current context."""
 
+import glob
 import hashlib
 import json
+import logging
 import os
+from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
-DEFAULT_SOCKET = Path("/var/run/docker.sock")
+from topologies.errors import Unreachable
+from topologies.hosts.http_proxy import LOOPBACK, bypass_proxy, bypass_proxy_for_engine
+
+DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
+DEFAULT_CONTEXT = "default"
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class DockerEndpoint:
+    """How an engine is reached. `certificates` is a folder with ca.pem, cert.pem and key.pem."""
+
+    address: str
+    certificates: str | None = None
+
+    @property
+    def variables(self) -> dict[str, str]:
+        """The only settings that Python's Docker package, the `docker` command and Pulumi's provider all follow."""
+        tls = {"DOCKER_CERT_PATH": self.certificates, "DOCKER_TLS_VERIFY": "1"} if self.certificates else {}
+        return {"DOCKER_HOST": self.address, **tls}
+
+
+def chosen_endpoint() -> DockerEndpoint:
+    """Raises Unreachable when the chosen context cannot be read."""
+    if address := os.environ.get("DOCKER_HOST"):
+        is_verified = address.startswith("tcp://") and os.environ.get("DOCKER_TLS_VERIFY")
+        return DockerEndpoint(address, os.environ.get("DOCKER_CERT_PATH") if is_verified else None)
+    name = os.environ.get("DOCKER_CONTEXT") or docker_config().get("currentContext") or DEFAULT_CONTEXT
+    return context_endpoint(str(name))
+
+
+def context_endpoint(name: str) -> DockerEndpoint:
+    """Raises Unreachable when there is no such context."""
+    if name == DEFAULT_CONTEXT:
+        return DockerEndpoint(DEFAULT_ADDRESS)
+    store, key = _config_folder() / "contexts", hashlib.sha256(name.encode()).hexdigest()
+    address = _stored_address(store / "meta" / key / "meta.json")
+    if address is None:
+        remedy = "unset DOCKER_CONTEXT" if os.environ.get("DOCKER_CONTEXT") == name else "docker context use default"
+        raise Unreachable(f"the Docker context {name} is missing or unreadable in {store}; run `{remedy}`")
+    if is_same_address(address, DEFAULT_ADDRESS):
+        return DockerEndpoint(DEFAULT_ADDRESS)
+    certificates = store / "tls" / key / "docker"
+    return DockerEndpoint(address, str(certificates) if certificates.is_dir() else None)
+
+
+def is_context_address(address: str) -> bool:
+    """Whether one of the user's contexts leads there."""
+    files = glob.glob("contexts/meta/*/meta.json", root_dir=_config_folder())  # noqa: PTH207 - no error
+    return any(_stored_address(_config_folder() / file) == address for file in files)
+
+
+def _stored_address(file: Path) -> str | None:
+    try:
+        return str(json.loads(file.read_bytes())["Endpoints"]["docker"]["Host"])
+    except (OSError, ValueError, KeyError, TypeError):
+        return None
+
+
+def is_same_address(first: str, second: str) -> bool:
+    """Links count: Docker Desktop and others link the default socket to their own."""
+    if first.startswith("unix://") and second.startswith("unix://"):
+        return os.path.realpath(first.removeprefix("unix://")) == os.path.realpath(second.removeprefix("unix://"))
+    return first == second
 
 
 def use_docker_context() -> None:
-    """Set DOCKER_HOST, the only setting that both Python's Docker package and Pulumi's provider follow."""
-    if not os.environ.get("DOCKER_HOST") and (address := context_address()):
-        os.environ["DOCKER_HOST"] = address
+    """At the start of a command: settle the engine, so that a `docker context use` cannot redirect it halfway."""
+    bypass_proxy(LOOPBACK)
+    with suppress(Unreachable):  # raised again when an engine is needed; `plan` and --help need none
+        use_endpoint(chosen_endpoint())
 
 
-def context_address() -> str | None:
-    """The socket of the current context; None without one.
+def use_endpoint(endpoint: DockerEndpoint) -> None:
+    """Make it the engine of this process, and of all that it starts from now on."""
+    for name in chosen_endpoint().variables:
+        os.environ.pop(name, None)
+    os.environ.update(endpoint.variables)
+    os.environ.pop("DOCKER_CONTEXT", None)  # Pulumi's provider prefers it to any host
+    bypass_proxy_for_engine(endpoint.address)
 
-    An engine at the default socket comes first, so that `docker context use` cannot send a stack's next `up` to another machine.
-    """
-    if DEFAULT_SOCKET.exists():
-        return None
-    folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker")
+
+def configured_proxies(address: str) -> dict[str, str]:
+    """The variables that `proxies` in Docker's config.json has for builds and containers on an engine, in lower case."""
+    proxies = docker_config().get("proxies") or {}
+    settings = proxies.get(address) or proxies.get("default") or {}
+    return {f"{kind}_proxy": value for kind in ("http", "https", "ftp", "all", "no") if (value := settings.get(f"{kind}Proxy"))}
+
+
+def docker_config() -> dict[str, Any]:
+    """The user's config.json. Like the `docker` command, this goes on without one that cannot be read."""
     try:
-        name = os.environ.get("DOCKER_CONTEXT") or json.loads((folder / "config.json").read_bytes())["currentContext"]
-        stored = folder / "contexts" / "meta" / hashlib.sha256(name.encode()).hexdigest() / "meta.json"
-        address = str(json.loads(stored.read_bytes())["Endpoints"]["docker"]["Host"])
-    except (OSError, ValueError, KeyError):
-        return None
-    return address if address.startswith("unix://") else None
+        return dict(json.loads((_config_folder() / "config.json").read_bytes()))
+    except (OSError, ValueError, TypeError) as error:
+        log.debug("Docker's config.json is not used: %s", error)
+        return {}
+
+
+def _config_folder() -> Path:
+    return Path(os.environ.get("DOCKER_CONFIG") or os.path.expanduser("~/.docker")).absolute()  # noqa: PTH111 - no error

@@ -1,17 +1,17 @@
 """Listening ports of this machine, if the Docker engine runs on it."""
 
-import os
 import socket
 import struct
 from pathlib import Path
+
+from topologies.hosts.docker_client import address_of
 
 LISTENING = "0A"
 
 
 def reads_this_machine() -> bool:
     """Whether the engine publishes ports on this machine, and /proc shows who listens."""
-    address = os.environ.get("DOCKER_HOST") or "unix:///var/run/docker.sock"
-    return address.startswith("unix://") and Path("/proc/net/tcp").exists()
+    return address_of().startswith("unix://") and Path("/proc/net/tcp").exists()
 
 
 def listeners(port: int) -> set[str]:

@@ -55,7 +55,7 @@ def test_no_field_is_ignored(name):
 def test_mounts_are_read_only_and_ports_on_loopback_unless_it_says_otherwise():
     mounts = [Mount("a", "/a"), Mount("/b", "/b", writable=True)]
     host = api_config(replace(PLAIN, mounts=mounts, ports=[Port(80)]))["HostConfig"]
-    assert host["Binds"] == ["a:/a:ro", "/b:/b:rw"]
+    assert host["Binds"] == ["a:/a:ro", "/b:/b:rw,z"]
     assert host["PortBindings"] == {"80/tcp": [{"HostIp": "127.0.0.1", "HostPort": ""}]}
 
 

@@ -15,7 +15,7 @@ from topologies.paths import PACKAGE
 from topologies.spec.host_names import LOCAL_HOST
 
 SHELL = {
-    "DOCKER_CONTENT_TRUST": "1", "DOCKER_DEFAULT_PLATFORM": "linux/s390x", "DOCKER_CONTEXT": "other",
+    "DOCKER_CONTENT_TRUST": "1", "DOCKER_DEFAULT_PLATFORM": "linux/s390x", "DOCKER_CONTEXT": "default",
     "DOCKER_API_VERSION": "1.12", "DOCKER_TLS_VERIFY": "1", "DOCKER_CERT_PATH": "/certificates",
 }  # fmt: skip
 
@@ -54,6 +54,6 @@ def test_a_context_must_name_the_engine_that_is_used(tmp_path: Path, monkeypatch
     require_no_other_context([LOCAL_HOST])
     with pytest.raises(InvalidInput, match="instead of the Docker engine at ssh://a"):
         require_no_other_context([LOCAL_HOST, "ssh://a"])
-    monkeypatch.delenv("DOCKER_HOST")
+    monkeypatch.setenv("DOCKER_HOST", "unix:///other.sock")
     with pytest.raises(InvalidInput, match="unset DOCKER_CONTEXT"):
         require_no_other_context([LOCAL_HOST])

@@ -24,7 +24,7 @@ from docker.errors import APIError
 
 from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription, temporary_container
+from topologies.hosts.container_description import ROOT, ContainerDescription, api_config
 from topologies.hosts.images.debian_root import find_archive, without_logins, write_root
 from topologies.hosts.images.image_recipes import KIND_LABEL, SUITE_PYTHON, Recipe
 from topologies.spec.engine_versions import Release
@@ -153,7 +153,9 @@ def _install(client: Any, recipe: Recipe, base: str, folder: Path) -> str:
         memory_mib=None,
         environment={"TMPDIR": "/var/tmp"},  # noqa: S108 - packages run scripts from there, and /tmp does not allow that
     )
-    with temporary_container(client, description) as container, tempfile.TemporaryFile() as file:
+    container = client.containers.get(client.api.create_container_from_config(api_config(description))["Id"])
+    with contextlib.ExitStack() as cleanup, tempfile.TemporaryFile() as file:
+        cleanup.callback(container.remove, force=True, v=True)
         container.put_archive("/", _as_archive(folder))
         container.start()
         code = container.wait()["StatusCode"]

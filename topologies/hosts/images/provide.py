@@ -16,6 +16,7 @@ from docker.utils import parse_repository_tag
 
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import address_of, docker_client, is_without_engine
+from topologies.hosts.images import image_build
 from topologies.hosts.images.image_recipes import BASE_REPOSITORY, Recipe, recipe_of
 from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
@@ -75,8 +76,6 @@ def _pull(client: Any, image: str, report: Report) -> None:
 
 
 def _build(client: Any, image: str, recipe: Recipe, report: Report) -> str:
-    from topologies.hosts.images import image_build  # noqa: PLC0415 - it creates containers, which need this module
-
     if recipe.needs_conda and not image_build.find_micromamba():
         raise Unreachable(f"Debian has no {recipe.server}, and building it from conda-forge's package needs micromamba on PATH")
     if recipe.packages:

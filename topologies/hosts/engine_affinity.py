@@ -1,0 +1,131 @@
+"""Keeps a stack on its Docker engine when the user's context changes. On another engine, `up` would create it again, empty.
+
+An address means something on one machine only, so the engine is recorded in the user's state folder and not in Pulumi's state.
+A record only says where to look: it counts while that engine has containers or volumes of the stack, or does not answer.
+"""
+
+import json
+import logging
+import os
+import shlex
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import asdict
+from functools import cache
+from pathlib import Path
+from typing import TypeVar
+
+from topologies.errors import Unreachable
+from topologies.hosts.docker_client import connect
+from topologies.hosts.docker_context import (
+    DEFAULT_ADDRESS,
+    DockerEndpoint,
+    chosen_endpoint,
+    is_context_address,
+    is_same_address,
+    use_endpoint,
+)
+from topologies.paths import state_folder
+from topologies.stack.stack import Stack
+from topologies.stack.stack_config import PROJECT
+
+ANSWER_SECONDS = 15
+S = TypeVar("S", bound=Stack)
+
+log = logging.getLogger(__name__)
+
+
+def on_its_engine(stack: S) -> S:
+    """Make the stack's engine that of this process, and say so if the user has chosen another. Raises Unreachable."""
+    follow_stack(stack.name, lambda: stack.owner)
+    return stack
+
+
+def follow_stack(stack: str, owner: Callable[[], str]) -> None:
+    """`on_its_engine` for a stack that has no outputs to tell its owner."""
+    if (own := engine_of(stack, owner)) != (chosen := chosen_endpoint()):
+        print(f"note: {difference(stack, own, chosen)}; this command uses the stack's engine", file=sys.stderr, flush=True)
+        use_endpoint(own)
+
+
+def difference(stack: str, own: DockerEndpoint, chosen: DockerEndpoint) -> str:
+    return f"stack {stack} is on the Docker engine at {own.address}, but your `docker` uses {chosen.address}"
+
+
+def engine_of(stack: str, owner: Callable[[], str]) -> DockerEndpoint:
+    """The engine that has the stack; for a new stack the chosen one. `owner` may be slow, and is called only in doubt.
+
+    Raises Unreachable when the recorded engine does not answer and the chosen one has nothing of the stack.
+    """
+    chosen, records, owner = chosen_endpoint(), _records(stack), cache(owner)
+    unrecorded = _unrecorded_engine(chosen)
+    if all(is_same_address(known.address, chosen.address) for known in records.values() or [unrecorded]):
+        return chosen
+    former = records.get(owner(), unrecorded)
+    if is_same_address(former.address, chosen.address):
+        return chosen
+    there, here = _objects(former, stack, owner()), _objects(chosen, stack, owner())
+    if there is None and not here and owner() in records:
+        raise Unreachable(
+            f"{difference(stack, former, chosen)}, and the stack's engine does not answer; start it. If it is gone for good, "
+            f"with the stack's data: rm {shlex.quote(str(_file(stack, owner())))}"
+        )
+    return former if there and there != here else chosen  # equal: one engine with two addresses
+
+
+def _unrecorded_engine(chosen: DockerEndpoint) -> DockerEndpoint:
+    """Where to look for a stack of a release up to 0.3. Those kept no record, and preferred the default socket to a context."""
+    is_usable = os.access(DEFAULT_ADDRESS.removeprefix("unix://"), os.W_OK)
+    return DockerEndpoint(DEFAULT_ADDRESS) if is_usable and is_context_address(chosen.address) else chosen
+
+
+def _objects(endpoint: DockerEndpoint, stack: str, owner: str) -> set[str] | None:
+    """What identifies the stack's containers and volumes on an engine; None when that does not answer."""
+    labels = {"label": [f"{PROJECT}.stack={stack}", f"{PROJECT}.owner={owner}"]}
+    try:
+        with closing(connect(endpoint, ANSWER_SECONDS)) as client:
+            containers, volumes = client.api.containers(all=True, filters=labels), client.api.volumes(filters=labels)
+    except Unreachable as error:
+        log.info("%s", error)
+        return None
+    return {container["Id"] for container in containers} | {
+        f"{volume['Mountpoint']} {volume.get('CreatedAt')}" for volume in volumes.get("Volumes") or ()
+    }
+
+
+def record_engine(stack: str, owner: str) -> None:
+    """Record that the stack is on the engine of this process. Raises OSError."""
+    file = _file(stack, owner)
+    state_folder().mkdir(mode=0o700, parents=True, exist_ok=True)
+    file.parent.mkdir(exist_ok=True)
+    draft = file.with_suffix(f".{os.getpid()}")
+    draft.write_text(json.dumps(asdict(chosen_endpoint())))
+    draft.replace(file)
+
+
+def forget_engine(stack: str, owner: str) -> None:
+    """Call it when the stack and its data are deleted."""
+    if owner in _records(stack):
+        _file(stack, owner).unlink(missing_ok=True)
+
+
+def _file(stack: str, owner: str) -> Path:
+    return state_folder() / "engines" / f"{stack}.{owner}.json"
+
+
+def _records(stack: str) -> dict[str, DockerEndpoint]:
+    """By owner: stacks of different backends may have the same name."""
+    pattern, records = _file(stack, "*"), {}
+    for file in pattern.parent.glob(pattern.name) if os.access(pattern.parent, os.R_OK) else ():
+        try:
+            stored = json.loads(file.read_bytes())
+            records[file.stem.partition(".")[2]] = DockerEndpoint(stored["address"], stored.get("certificates"))
+        except FileNotFoundError:  # a `down` has just removed it
+            continue
+        except (OSError, ValueError, KeyError, TypeError):
+            raise Unreachable(
+                f"the record of the Docker engine of stack {stack} cannot be read; choose that engine with `docker context use`, "
+                f"then: rm {shlex.quote(str(file))}"
+            ) from None
+    return records

@@ -1,0 +1,53 @@
+"""Keeps traffic to our own processes and to Docker hosts away from the user's HTTP proxy, which is for downloads."""
+
+import os
+import threading
+from collections.abc import Iterable, Mapping
+from urllib.parse import urlsplit
+
+LOOPBACK = ("127.0.0.1", "localhost")
+"""Pulumi's processes talk gRPC there, and Python's gRPC sends even that to a proxy."""
+PROXY_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "grpc_proxy")
+
+_changing = threading.Lock()
+
+
+def has_proxy(environment: Mapping[str, str]) -> bool:
+    return any(environment.get(name) or environment.get(name.upper()) for name in PROXY_VARIABLES)
+
+
+def bypass_variables(environment: Mapping[str, str], machines: Iterable[str]) -> dict[str, str]:
+    """The variables that exempt `machines` from the proxy, besides the user's own exemptions. Empty without a proxy. Pure.
+
+    Python prefers no_proxy, Go NO_PROXY, and gRPC no_grpc_proxy. Python understands `*` only on its own, and gRPC not at all.
+    """
+    if not has_proxy(environment):
+        return {}
+    exempt = _entries(environment.get("no_proxy", ""), environment.get("NO_PROXY", ""), *machines)
+    common = "*" if "*" in exempt else ",".join(exempt)
+    for_grpc = ",".join(_entries(environment.get("no_grpc_proxy", ""), *exempt))
+    return {"no_proxy": common, "NO_PROXY": common, "no_grpc_proxy": for_grpc}
+
+
+def _entries(*lists: str) -> list[str]:
+    return list(dict.fromkeys(" ".join(lists).replace(",", " ").split()))
+
+
+def bypass_proxy(machines: Iterable[str]) -> None:
+    """Exempt `machines` in this process and in all that it starts from now on."""
+    with _changing:
+        os.environ.update(bypass_variables(os.environ, machines))
+
+
+def bypass_proxy_for_engine(address: str) -> None:
+    """The `docker` command and Pulumi's provider would take the proxy to a tcp:// address. Only NO_PROXY stops them."""
+    if machine := tcp_machine(address):
+        bypass_proxy([machine])
+
+
+def tcp_machine(address: str) -> str | None:
+    """The machine in the address of a Docker engine; None for a socket, ssh and an invalid address."""
+    try:
+        return urlsplit(address).hostname if address.startswith(("tcp://", "http://", "https://")) else None
+    except ValueError:
+        return None
