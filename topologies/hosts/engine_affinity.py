@@ -9,10 +9,10 @@ import logging
 import os
 import shlex
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import asdict
-from functools import cache
+from functools import cache, partial
 from pathlib import Path
 from typing import TypeVar
 
@@ -38,12 +38,17 @@ log = logging.getLogger(__name__)
 
 def on_its_engine(stack: S) -> S:
     """Make the stack's engine that of this process, and say so if the user has chosen another. Raises Unreachable."""
-    follow_stack(stack.name, lambda: stack.owner)
+    _follow(stack.name, lambda: stack.owner)
     return stack
 
 
-def follow_stack(stack: str, owner: Callable[[], str]) -> None:
-    """`on_its_engine` for a stack that has no outputs to tell its owner."""
+def follow_stacks(owners: Mapping[str, str]) -> None:
+    """`on_its_engine` for the stacks of a Pulumi program, given with their owner ids."""
+    for stack, owner in owners.items():
+        _follow(stack, partial(str, owner))
+
+
+def _follow(stack: str, owner: Callable[[], str]) -> None:
     if (own := engine_of(stack, owner)) != (chosen := chosen_endpoint()):
         print(f"note: {difference(stack, own, chosen)}; this command uses the stack's engine", file=sys.stderr, flush=True)
         use_endpoint(own)

@@ -12,7 +12,7 @@ from topologies.errors import InvalidInput, Unreachable
 from topologies.hosts import docker_context, engine_affinity
 from topologies.hosts.docker_client import address_of
 from topologies.hosts.docker_context import DEFAULT_ADDRESS, use_docker_context
-from topologies.hosts.engine_affinity import follow_stack, forget_engine, record_engine
+from topologies.hosts.engine_affinity import follow_stacks, forget_engine, record_engine
 from topologies.provision import provider_engine
 from topologies.spec.fields.stack import Spec
 
@@ -51,7 +51,7 @@ def deploy(**variables):
 
 def engine_of_command(owner="owner"):
     use_docker_context()
-    follow_stack("shop", lambda: owner)
+    follow_stacks({"shop": owner})
     return os.environ["DOCKER_HOST"]
 
 
