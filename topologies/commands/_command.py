@@ -47,8 +47,10 @@ def project_of(context: typer.Context, stack: str | None) -> SpecProject | Progr
 
 def stack_of(context: typer.Context, name: str | None) -> Stack:
     """The stack that was named before or after the command; raises UsageError when none was, and there are several."""
+    from topologies.hosts.engine_affinity import on_its_engine  # noqa: PLC0415 - slow, and --help needs no Docker
+
     name = context.obj if name is None else name
-    return project_of(context, name).stack(name)
+    return on_its_engine(project_of(context, name).stack(name))
 
 
 def stack_option(*names: str, help_text: str) -> Any:

@@ -8,6 +8,7 @@ Data volumes are never touched. A lock that is held by a running process is resp
 import typer
 
 from topologies.commands._command import NameOption, project_of
+from topologies.hosts.engine_affinity import follow_stacks
 from topologies.hosts.state_guard import StateGuard
 from topologies.provision.bring_up import take_over_settings
 from topologies.provision.program_stacks import created_by_program, without_record
@@ -22,6 +23,7 @@ from topologies.stack.stack import Stack
 def main(context: typer.Context, stack: NameOption = None) -> None:
     """Repair Pulumi's state after an interruption, or bring an older copy of it up to date. Data volumes are never touched."""
     found, owner = _stack_and_owner(project_of(context, stack), stack)
+    follow_stacks({found.name: owner})
     with found.locks.hold(UPDATE):
         found.home.release_stale_locks(found.name)
         if copy := StateGuard.of(found, owner).catch_up():

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import clients_or_errors, use_no_certificates
+from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.hosts.state_guard import require_current_state
 from topologies.stack.absent_hosts import excluded, leave_out, resources_on
 from topologies.stack.inventory import Inventory
@@ -25,6 +26,8 @@ def update_stack(stack: Stack, refresh: bool = False, changes: Mapping[str, str]
         inventory = stack.access().inventory  # under the lock: a host may have been drained during a grace period
         if not inventory.is_on_hosts:
             use_no_certificates()
+        for host in inventory.declared.hosts.values():
+            bypass_proxy_for_engine(host.docker)
         silent = _silent_unused_hosts(inventory)
         leave_out(home, silent)
         options = excluded(resources_on(home.state["deployment"]["resources"], silent)) if silent else []

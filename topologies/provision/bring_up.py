@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import use_no_certificates
 from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.progress import Report
@@ -22,7 +21,6 @@ from topologies.provision.update_progress import directions, run_update
 from topologies.pulumi_cli.failures import NoStack
 from topologies.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
 from topologies.spec.fields.stack import Spec
-from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.overrides import describe_overrides
 from topologies.stack import deployed_settings
 from topologies.stack.deployed_settings import Deployed
@@ -51,7 +49,6 @@ def bring_up(
         take_over_settings(stack, _report, None if may_switch_file else file)
         changes = {**(changes or {}), **({SPEC_KEY: str(file)} if file and not _has_spec(stack, file) else {})}
         spec = stack.spec(changes)
-        require_no_other_context([host.docker for host in spec.hosts.values()] or [LOCAL_HOST])
         if not may_go_on(stack, spec, options):
             _report("nothing was changed")
             return ExitCode.INTERRUPTED

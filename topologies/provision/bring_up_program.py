@@ -8,6 +8,7 @@ import docker
 
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors, docker_client
+from topologies.hosts.engine_affinity import follow_stacks
 from topologies.hosts.state_guard import StateGuard
 from topologies.provision.healing import finish_healing, heal
 from topologies.provision.recovery import StackState, finish_pending, parse_state, remove_unknown
@@ -35,6 +36,7 @@ def bring_up_program(
     """
     home = project.home
     owners = {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
+    follow_stacks(owners)
     if owners:
         home.unlock()
     target = _named_stack(project, name, owners) if changes or (name and owners) else None

@@ -66,7 +66,9 @@ def _carrier(
         tmpfs={IMAGE_VOLUME: "size=1m"},  # instead of an anonymous volume; no reason to replace a carrier without it
         labels=label_args(plan.carrier_labels),
         volumes=[docker.ContainerVolumeArgs(volume_name=host.config.name, container_path=CONFIG)],
-        opts=pulumi.ResourceOptions(parent=parent, provider=host.provider, delete_before_replace=True, ignore_changes=["tmpfs"]),
+        opts=pulumi.ResourceOptions(
+            parent=parent, provider=host.provider, delete_before_replace=True, ignore_changes=["tmpfs", "logOpts", "ulimits"]
+        ),
     )
 
 

@@ -20,6 +20,7 @@ from topologies.health.container_comparison import FIXED, declared_container, li
 from topologies.hosts.agent_engine import this_engine
 from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import address_of, clients_of, is_local
+from topologies.hosts.docker_context import is_same_address
 from topologies.hosts.engine_state import EngineState, joined, read_state
 from topologies.hosts.free_addresses import ALL_PORTS
 from topologies.hosts.host_network import has_address, listening
@@ -40,6 +41,8 @@ from topologies.provision.continuity import begin_generation, with_continuity
 from topologies.provision.existing_nodes import own_containers, present_endpoints, renamed_nodes, shape_change
 from topologies.provision.node_places import Placement, missing_hosts, placement, present_places, running_places
 from topologies.provision.owner import lasting_owner
+from topologies.provision.present_ulimits import with_declared_ulimits
+from topologies.provision.provider_engine import bind_to_engine, warn_about_proxy
 from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
 from topologies.provision.running_program import running_home, running_settings
 from topologies.provision.stack_images import with_images
@@ -134,6 +137,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     Locks(instance.stack, running_home()).require_no_rival(UPDATE)
     stack, absent = instance.stack, absent_hosts()
     engines = _engines(stack, spec, absent)
+    bind_to_engine(spec, stack, instance.owner)
     rotations = rotation_phases.parse(running_settings(PROJECT).get(rotation_phases.config_key(stack)), stack)
     generation = begin_generation(stack, instance.owner, engines.values(), spec.model_dump_json() + rotations.model_dump_json())
     spec, states = with_images(spec, stack, engines, _states(spec, instance, engines), pulumi.log.info)
@@ -198,6 +202,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
         images,
         is_kept,
         generation=generation,
+        with_ulimits=with_declared_ulimits(plan, states, engines),
         receivers=receivers,
     )
 
@@ -237,7 +242,7 @@ def _check(spec: Spec, stack: str, memory_bytes: int) -> None:
 
 def require_this_engine(address: str | None, source: str) -> None:
     """Raises InvalidInput when containers would get to another Docker engine than that with which the plan is compared."""
-    if address and address != address_of():
+    if address and not is_same_address(address, address_of()):
         raise InvalidInput(
             f"{source} is {address}, but this environment uses the Docker engine at {address_of()}; set DOCKER_HOST={address}, "
             "which commands on the stack need, too"
@@ -307,6 +312,7 @@ def _listed(hosts: Collection[str]) -> str:
 
 def _engines(stack: str, spec: Spec, absent: Collection[str]) -> dict[str, docker.DockerClient]:
     """A client for each host of a spec. Raises Unreachable when one does not answer that is not known to be absent."""
+    warn_about_proxy(spec)
     require_no_other_context([host.docker for host in spec.hosts.values()] or [LOCAL_HOST])
     if not spec.hosts:
         require_this_engine(pulumi.Config("docker").get("host"), "the setting docker:host of this Pulumi stack")

@@ -13,11 +13,11 @@ from topologies import PROGRAM
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
 from topologies.converge.temporary_replicas import temporary_primaries
-from topologies.errors import ExitCode, InvalidInput, ToolkitError, Unreachable, UsageError
+from topologies.errors import ExitCode, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import Observation, look
 from topologies.health.shards import live_shards
-from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
+from topologies.hosts.engine_affinity import follow_stacks, forget_engine
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.hosts.state_guard import StateGuard, require_current_state
@@ -35,7 +35,6 @@ from topologies.provision.recovery import (
 )
 from topologies.provision.update_progress import run_update
 from topologies.servers.node_connections import Fleet
-from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import kept
 from topologies.stack.lock import UPDATE
 from topologies.stack.program_project import ProgramProject
@@ -61,7 +60,6 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
         if home.exists():
             require_current_state(stack)
             take_over_settings(stack, lambda line: print(f"down: {line}"))
-            require_no_other_context(_declared_engines(stack))
             state = recover(stack, keeps_data=data == "keep")
             engines = open_engines(stack, state)
             if not state.engines:
@@ -90,18 +88,11 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
     return ExitCode.OK
 
 
-def _declared_engines(stack: Stack) -> list[str]:
-    try:
-        hosts = stack.spec().hosts
-    except InvalidInput:  # a stack goes down without its spec, too
-        hosts = {}
-    return [host.docker for host in hosts.values()] or [LOCAL_HOST]
-
-
 def take_down_program(project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None) -> int:
     """The same for everything that a user's own program has made. Raises UsageError when `name` is not all of that."""
     home = project.home
     created = created_by_program(home, home.export())
+    follow_stacks(created.owners)
     if name is not None and [choose(name, {stack: {} for stack in created.owners})] != [*created.owners]:
         raise UsageError(
             f"this removes everything that the Pulumi program declares, so leave --stack {name} out; to remove one stack, "
@@ -121,7 +112,6 @@ def _destroy_program(
 ) -> int:
     home = project.home
     delete = shlex.join((PROGRAM, "down", "--data", "delete", "--project", str(project.folder), "--pulumi-stack", str(home.name)))
-    require_no_other_context(addresses)
     engines = [docker_client(address) for address in addresses]
     for stack, owner in owners.items():
         StateGuard(home, stack.name, owner, engines).require_current()
@@ -253,4 +243,5 @@ def _handle_volumes(
         print(f"down: deleted the volumes {', '.join(names)}")
     if data == "delete":
         kept.forget(stack.home, stack.name)
+        forget_engine(stack.name, owner or stack.owner)
     _end_migration(stack.name)

@@ -154,6 +154,8 @@ class TopologyArgs:
     kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
     generation: str = ""
     receivers: MonitoringSettings | None = None
+    with_ulimits: frozenset[str] = frozenset()
+    """Nodes and endpoints whose containers have the declared ulimits."""
 
     def kept(self, *names: str) -> pulumi.Output[str] | None:
         """Some of the kept secrets as an input; None without any."""
@@ -211,7 +213,7 @@ class Topology(pulumi.ComponentResource):
         plan = args.plan
         base = _foundation(args, self)
         containers = _nodes(args, base, self)
-        endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self)
+        endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self, args.with_ulimits)
         convergence = _convergence(args, base, [*containers, *endpoints], self)
         _back_up(plan, base, convergence, self)
         primary = published_primary(plan, base.stack, containers, convergence, self)
@@ -310,7 +312,9 @@ def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> li
             pulumi.ResourceOptions(parent=parent, depends_on=[base.credentials]),
         )
         after = [*before_nodes, gate]
-        created[node.name] = node_container(plan, node, hosts[node.docker_host], base.network, volumes[node.name], after, parent)
+        created[node.name] = node_container(
+            plan, node, hosts[node.docker_host], base.network, volumes[node.name], after, parent, node.name in args.with_ulimits
+        )
         if exists:
             previous = [created[node.name]]
         else:
