@@ -97,15 +97,11 @@ class StateGuard:
         return hosts, copies, StateCopy.of(_export(self._home), self._stack)
 
     def _is_older(self, hosts: Sequence[StateOnHost], copies: Sequence[StateCopy], local: StateCopy) -> bool:
-        generations = [copy.generation for copy in copies]
         if not local.resources:
             return bool(copies) and self._is_empty_state_older(hosts, copies)
         if copies and local.content == copies[-1].content:
             return False
-        # An earlier release writes no generation, also when it runs after this one.
-        if copies and (
-            local.generation.is_behind(generations) if local.generation.number else local.written < copies[-1].written
-        ):
+        if copies and local.is_behind(copies):
             return True
         try:
             return bool(hosts) and self._has_revoked_passwords(hosts, self._home.state)

@@ -3,6 +3,7 @@
 import base64
 import json
 import zlib
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from graphlib import TopologicalSorter
@@ -81,6 +82,15 @@ class StateCopy:
             [revealed(outputs_of(resources, kind).get("inventory")) for kind in (CONVERGENCE_TYPE, COMPONENT_TYPE)],
             self.secrets_provider,
         )
+
+    def is_behind(self, copies: Sequence["StateCopy"]) -> bool:
+        """`copies` are those of the hosts, the newest last.
+
+        The clock decides only where generations cannot: within one update, and for an earlier release, which writes none.
+        """
+        if self.generation in (Generation(), copies[-1].generation):
+            return self.written < copies[-1].written
+        return self.generation.is_behind([copy.generation for copy in copies])
 
     def merged_into(self, older: State) -> dict[str, Any]:
         """`older` with this copy in place of its part of the stack.

@@ -37,6 +37,7 @@ def guard(state, *hosts, decrypt=dict):
 GROWN = state_of("5-x", nodes="ab", hour=5)
 OLDER = {
     "lacks a node": (state_of("4-x"), [Host(GROWN)]),
+    "was copied in the middle of the update": (state_of("5-x"), [Host(GROWN)]),
     "whatever its clock says": (state_of("4-x", hour=9), [Host(GROWN)]),
     "has run an update of its own": (state_of("5-y"), [Host(GROWN)]),
     "agrees with a host that was away": (state_of("4-x"), [Host(GROWN), Host(state_of("4-x"))]),
@@ -47,7 +48,7 @@ OLDER = {
 CURRENT = {
     "has the same content": (state_of("4-x", nodes="ab"), [Host(GROWN)]),
     "is of a killed update": (state_of("6-x", nodes="abc"), [Host(GROWN)]),
-    "was refreshed": (state_of("5-x"), [Host(GROWN)]),
+    "was refreshed": (state_of("5-x", hour=6), [Host(GROWN)]),
     "was updated by an earlier release since": (state_of(hour=6), [Host(GROWN)]),
     "has no copy yet": (state_of(), [Host(None)]),
 }
