@@ -16,6 +16,7 @@ from topologies.errors import ExitCode, ToolkitError
 from topologies.health.observation import observe
 from topologies.health.problem_types import Problem
 from topologies.health.stored_copies import stale_copies
+from topologies.hosts.state_guard import current_access
 from topologies.monitoring.operations import noted
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR
@@ -38,7 +39,7 @@ def main(
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Find out what is wrong with a stack and repair it; data is given up only with --accept-loss."""
-    access = stack.access()
+    access = current_access(stack)
     console = make_console()
     if accept_loss:
         for copy in stale_copies(observe(access), access.inventory).values():

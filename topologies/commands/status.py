@@ -27,11 +27,13 @@ from topologies.health.problem_types import UP, PlainProblem, Problem, StackStat
 from topologies.health.stored_copies import list_kept_files, stale_copies
 from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
+from topologies.hosts.state_guard import require_current_state
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
 from topologies.servers.node_connections import Fleet
 from topologies.spec.engine_versions import version_notes
 from topologies.stack.inventory import Access, Inventory
+from topologies.stack.pending_edits import edit_notes
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 
@@ -169,7 +171,9 @@ def main(
         of_hosts = pool.submit(host_hints, access.inventory, running)
         kept = pool.submit(list_kept_files, access.inventory, running)
         judged = judge(fleet, access, first)
-        hints = kept.result().hints + of_hosts.result()
+        if judged.state is not StackState.OK:
+            require_current_state(stack)  # an older state would be the real cause
+        hints = kept.result().hints + of_hosts.result() + edit_notes(stack)
         hints += tuple(use.describe(datetime.now(UTC)) for use in old_password_use(fleet, access.inventory))
         hints += _rotation_hints(stack, access.inventory)
         hints += tuple(version_notes(access.inventory.engine.name, access.inventory.engine.version))
