@@ -150,11 +150,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     addressing = allocate(spec, stack, *states, own=own, places=placed.places)
     plan = make_plan(spec, stack, addressing, instance.owner, inherited_labels(), instance.resource_prefix, placed.places)
     _refuse(stack, tuple(renamed_nodes(plan, state)))
-    if spec.tls.is_on:
-        from topologies.security.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
-
-        if folder := ca_folder(spec):
-            read_ca_folder(folder, certified_names(plan))
+    _require_valid_authority(plan)
     pulumi.log.info(f"stack {stack}: {shape(spec)}; at most {format_bytes(plan.memory_total_bytes)} of memory")
     replaced = frozenset(name for one in states for name in replaced_containers(plan, one))
     former_limit = next(filter(None, (declared_maxmemory(engines[one.docker_host], one, plan) for one in states)), None)
@@ -205,6 +201,15 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
         with_ulimits=with_declared_ulimits(plan, states, engines),
         receivers=receivers,
     )
+
+
+def _require_valid_authority(plan: Plan) -> None:
+    """Raises InvalidInput when clients would refuse the certificates from the folder of `tls.ca`."""
+    if plan.spec.tls.is_on:
+        from topologies.security.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
+
+        if folder := ca_folder(plan.spec):
+            read_ca_folder(folder, certified_names(plan))
 
 
 def _require_fitting_data(
