@@ -2,13 +2,18 @@
 
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.parameters import connection_parameters, differing, live_values
+from topologies.hosts.node_containers import DATA, Containers
 from topologies.progress import Report
 from topologies.servers import declared_users
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import items, pairs
+from topologies.spec.user_names import DEFAULT_USER
 from topologies.stack.inventory import Access
+from topologies.waiting import wait_until
 
 SENTINEL_PASSWORD = "sentinel-pass"  # noqa: S105 - the name of a setting
+START_SCRIPT_SECONDS = 5.0
+"""For the start script to notice that its server has loaded the data."""
 
 
 def restore_logins_and_addresses(access: Access, fleet: Fleet, report: Report) -> bool:
@@ -31,8 +36,14 @@ def restore_users(access: Access, fleet: Fleet, report: Report) -> list[str]:
 
     Raises the first error of a server that could not be asked, at the end.
     """
+
+    def restore(link: Link) -> dict[str, str]:
+        if access.inventory.has_password_only_login and not link.node.is_sentinel:
+            _await_declared_acl_file(link, access)
+        return declared_users.restore_users(link, access)
+
     lines, errors = [], []
-    for name, problems in fleet.each(lambda link: declared_users.restore_users(link, access), seconds=30).items():
+    for name, problems in fleet.each(restore, seconds=30).items():
         if isinstance(problems, ToolkitError):
             errors.append(problems)
         elif problems:
@@ -41,6 +52,22 @@ def restore_users(access: Access, fleet: Fleet, report: Report) -> list[str]:
     if errors:
         raise errors[0]
     return lines
+
+
+def _await_declared_acl_file(link: Link, access: Access) -> None:
+    """Wait until a starting node has left loading.acl behind (topologies/node/password_login.sh). Raises Unreachable.
+
+    If `default` could log in earlier, an ACL LOAD would give its connections all rights.
+    """
+    if DEFAULT_USER not in declared_users.users_of(link, access):
+        return
+    containers = Containers(access.inventory)
+
+    def missing() -> str:
+        file = containers.run(link.node, f"readlink {DATA}/active.acl || :")  # nodes of release 0.2 have no such link
+        return "it is loading its data" if file.endswith("/loading.acl") else ""
+
+    wait_until(f"the end of the start of {link.node.name}", missing, START_SCRIPT_SECONDS, error=Unreachable)
 
 
 def _restore_connection_parameters(access: Access, fleet: Fleet, report: Report) -> None:

@@ -11,10 +11,11 @@ from tests.live.sandboxes import running_stack
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
 from topologies.converge.closed_nodes import close_nodes, open_nodes
+from topologies.converge.logins import restore_logins_and_addresses
 from topologies.errors import ToolkitError
 from topologies.hosts.node_containers import Containers
 from topologies.servers.declared_users import restore_users
-from topologies.servers.node_connections import Link, endpoint, node_client
+from topologies.servers.node_connections import Fleet, Link, endpoint, node_client
 
 pytestmark = pytest.mark.live
 
@@ -47,7 +48,7 @@ def assert_no_administrator(client):
 
 def assert_complete(stack, access):
     def acl_file():
-        """The convergence may turn the login on a moment before the start script has seen the end of the replay."""
+        """`restore_users` alone may turn the login on a moment before the start script has seen the end of the replay."""
         name = stack.container("node-1").exec_run(["readlink", "/data/active.acl"]).output.decode().strip()
         return "" if name.endswith("/users.acl") else f"it is {name!r}"
 
@@ -93,6 +94,28 @@ def test_what_only_an_administrator_may_write_survives_a_restart_and_a_crash(eng
         wait_until("the login", lambda: refusal(access), HANG_SECONDS)
         assert_complete(stack, access)
         wait_until("a crash after which the convergence meets the replay", crash, HANG_SECONDS)
+
+
+@pytest.mark.release
+def test_convergence_opens_the_login_only_when_acl_load_cannot_widen_it(start):
+    stack = start(SPEC)
+    access = stack.access()
+    admin = node_client(access, access.inventory.nodes[0])
+
+    def link_to(name):
+        assert stack.container("node-1").exec_run(["ln", "-sf", f"/config/data/{name}", "/data/active.acl"]).exit_code == 0
+
+    link_to("loading.acl")  # as between the end of the load and the start script's next look
+    admin.acl_load()
+    with Fleet(access) as fleet:
+        assert not restore_logins_and_addresses(access, fleet, print)
+        assert refusal(access)
+        link_to("users.acl")
+        assert restore_logins_and_addresses(access, fleet, print)
+    with client_of(access) as client:
+        assert client.ping()
+        admin.acl_load()
+        assert_no_administrator(client)
 
 
 @pytest.mark.full
