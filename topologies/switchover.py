@@ -8,14 +8,17 @@ is confirmed. In a cluster the server does this itself (CLUSTER FAILOVER), but i
 import logging
 import math
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from types import MappingProxyType
 
 from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.health.observation import NodeState, Observation, look
 from topologies.health.shards import live_shard_of, live_shards
+from topologies.health.stored_copies import StaleCopy, stale_copies
 from topologies.progress import Report
+from topologies.servers.elections import election_seconds, has_recent_election
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.servers.replies import Replication, Reply, items, sentinel_entry
 from topologies.servers.replies import role as parse_role
@@ -30,8 +33,8 @@ TOGETHER_MS = 150
 DEAD_AGE_MS = 12_000
 INFO_MS, ORDINARY_INFO_MS = 1_000, 10_000
 CONFIRM_SECONDS = 15.0
-PREFERRED, ORDINARY = "1", "100"
-"""replica-priority: sentinels promote the lowest number; 100 is the server's default. Never 0, which forbids promotion."""
+BARRED, PREFERRED, ORDINARY = "0", "1", "100"
+"""replica-priority: sentinels promote the lowest number, but never 0; 100 is the server's default."""
 
 log = logging.getLogger(__name__)
 
@@ -41,6 +44,7 @@ class Switch:
     """The plan: `to` becomes primary of `shard`. `old` is its primary now; None when the shard has none.
 
     `named`: the user chose `to`. Otherwise sentinels may choose another replica that is in sync.
+    `stale`: `to` has not been in sync since its start. It counts as named, because sentinels would not choose it.
     """
 
     shard: int
@@ -48,6 +52,7 @@ class Switch:
     to: NodeEntry
     takeover: bool
     named: bool = False
+    stale: StaleCopy | None = None
 
 
 @dataclass(frozen=True)
@@ -60,7 +65,14 @@ class Switched:
     took_seconds: float
 
 
-def decide(inventory: Inventory, observation: Observation, shard: int | None, to: str | None, takeover: bool) -> Switch:
+def decide(
+    inventory: Inventory,
+    observation: Observation,
+    shard: int | None,
+    to: str | None,
+    takeover: bool,
+    stale: Mapping[str, StaleCopy] = MappingProxyType({}),
+) -> Switch:
     """Choose the shard and the replica to promote; raises UsageError, InvalidInput or CheckFailed when there is none."""
     if inventory.topology == "standalone":
         raise InvalidInput(f"stack {inventory.stack} is standalone: there is no replica to switch to")
@@ -87,12 +99,13 @@ def decide(inventory: Inventory, observation: Observation, shard: int | None, to
     if target is not None:
         if target not in candidates:
             raise CheckFailed(f"{target.name} cannot take over shard {shard}: {_unfit(observation.of(target.name), old)}")
-        return Switch(shard, old, target, takeover, named=True)
+        return Switch(shard, old, target, takeover, named=True, stale=stale.get(target.name))
     if not candidates:
         raise CheckFailed(
             f"shard {shard} has no replica that could take over; run `redis-topologies status --stack {inventory.stack}`"
         )
-    return Switch(shard, old, max(candidates, key=lambda node: _offset(observation.of(node.name))), takeover)
+    best = max(candidates, key=lambda node: _freshness(observation.of(node.name), stale.get(node.name)))
+    return Switch(shard, old, best, takeover, named=best.name in stale, stale=stale.get(best.name))
 
 
 def describe(switch: Switch, topology: Topology) -> str:
@@ -102,8 +115,11 @@ def describe(switch: Switch, topology: Topology) -> str:
     return f"shard {switch.shard}: {switch.old.name if switch.old else 'nobody'} -> {successor}"
 
 
-def _offset(state: NodeState) -> int:
-    return state.replication.offset if state.replication else -1
+def _freshness(state: NodeState, stale: StaleCopy | None) -> tuple[bool, bool, int]:
+    """Replicas that were in sync rank first, by offset; then stale ones with keys, by the time of their files."""
+    if stale:
+        return False, stale.keys > 0, stale.written_at
+    return True, True, state.replication.offset if state.replication else -1
 
 
 def _fit(state: NodeState, old: NodeEntry | None, takeover: bool) -> bool:
@@ -135,15 +151,38 @@ def switchover(
     """
     inventory = access.inventory
     with Fleet(access) as fleet:
-        switch = decide(inventory, look(fleet, inventory), shard, to, takeover)
+        observation = look(fleet, inventory)
+        switch = decide(inventory, observation, shard, to, takeover, stale_copies(observation, inventory) if takeover else {})
+        if not takeover and _outwait_elections(fleet, inventory, observation, switch.shard, report):
+            switch = decide(inventory, look(fleet, inventory), shard, to, takeover)
         for node in (switch.old, switch.to):
             if node is not None:
                 fleet.links[node.name].ensure_ours()
         report(describe(switch, inventory.topology))
+        if switch.stale:
+            report(f"{switch.stale.describe(observation.at)}. Later writes will not be served")
         began = time.monotonic()
         promote = {"cluster": _promote_in_cluster, "sentinel": _promote_by_sentinel, "replication": _promote_directly}
         new = promote[inventory.topology](fleet, inventory, switch)
         return Switched(switch.shard, switch.old.name if switch.old else None, new.name, time.monotonic() - began)
+
+
+def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observation, shard: int, report: Report) -> bool:
+    """Wait, while writes continue, until a cluster's shard can hold another election. Returns whether it had to wait."""
+    if inventory.cluster is None:
+        return False
+    timeout = inventory.cluster.node_timeout_ms / 1000
+    replicas = [name for name in live_shards(observation, inventory)[shard].replicas if observation.of(name).reachable]
+
+    def recently_elected() -> str:
+        return ", ".join(name for name in replicas if has_recent_election(fleet.links[name], timeout))
+
+    if not (names := recently_elected()):
+        return False
+    seconds = election_seconds(timeout)
+    report(f"waiting up to {seconds:g} s until the last election of {names} has expired; writes continue")
+    wait_until(f"the last election in shard {shard} to expire", recently_elected, seconds + CONFIRM_SECONDS)
+    return True
 
 
 def _role(fleet: Fleet, node: NodeEntry) -> Replication | None:
@@ -253,7 +292,8 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         if old is not None and planned:
             _resume_writes(fleet, old)
         if switch.named:
-            link.ask("CONFIG", "SET", "replica-priority", ORDINARY)
+            is_still_stale = switch.stale is not None and not _is_primary(fleet, switch.to)
+            link.ask("CONFIG", "SET", "replica-priority", BARRED if is_still_stale else ORDINARY)
 
 
 def _sentinels_to_ask(fleet: Fleet, inventory: Inventory, switch: Switch) -> list[NodeEntry]:
@@ -298,9 +338,9 @@ def _await_good_moment(fleet: Fleet, asked: Iterable[NodeEntry], service: str) -
 
 
 def _info_ages(replies: Reply) -> list[int]:
-    """Milliseconds since a sentinel's last INFO from each replica that answers it."""
+    """Milliseconds since a sentinel's last INFO from each replica that answers it, and that it would promote."""
     entries = [sentinel_entry(reply) for reply in items(replies)]
-    ages = [int(entry.fields.get("info-refresh", "0")) for entry in entries]
+    ages = [int(entry.fields.get("info-refresh", "0")) for entry in entries if entry.fields.get("slave-priority") != BARRED]
     return [age for age in ages if age <= DEAD_AGE_MS]
 
 

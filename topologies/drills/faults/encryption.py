@@ -54,7 +54,9 @@ class EnableTls(Fault):
     def _switch(self, mode: str | None) -> None:
         """Declare another mode; None is what the user has declared."""
         self._stack.override({SETTING: mode})
-        self._report_progress(f"  tls: {mode or 'off'}: {update_stack(self._stack, changes={SETTING: mode or 'off'})}")
+        wanted = mode or "off"
+        result = update_stack(self._stack, changes={SETTING: wanted})
+        self._report_progress(f"  tls: {wanted}: {result}")
         self._after = access_after(self._before)
 
     def _move_clients(self, access: Access) -> None:
