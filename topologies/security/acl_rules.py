@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
+from topologies.spec.search_module import index_commands
 from topologies.spec.user_names import APPLICATION_USER
 
 ASK_CLUSTER = (
@@ -56,9 +57,10 @@ def data_node_rules(spec: Spec) -> dict[str, str]:
     """Rules by user on data nodes."""
     moves_slots = spec.topology == "cluster" and release(spec.engine.name, spec.engine.version).can("slot_migration_login")
     own = {"replication": f"{REPLICATION} {SLOT_MIGRATION}"} if moves_slots else {}
+    application = [DATA_NODES[APPLICATION_USER], *(f"+{command}" for command in index_commands(spec))]
     if spec.topology == "sentinel":
-        own[APPLICATION_USER] = f"{DATA_NODES[APPLICATION_USER]} {NOT_TO_SENTINELS}"
-    return {**DATA_NODES, **own, **spec.users}
+        application.append(NOT_TO_SENTINELS)
+    return {**DATA_NODES, APPLICATION_USER: " ".join(application), **own, **spec.users}
 
 
 def sentinel_rules(spec: Spec) -> dict[str, str]:

@@ -1,0 +1,38 @@
+"""What the Search module needs from a stack. Pure."""
+
+from collections.abc import Iterator
+from ipaddress import IPv4Address
+from pathlib import PurePosixPath
+
+from topologies.spec.engine_versions import version_key
+from topologies.spec.fields.stack import Spec
+
+REDIS_SEARCH, VALKEY_SEARCH = "redisearch.so", "/usr/lib/valkey/libsearch.so"
+INDEX_COMMANDS = {
+    REDIS_SEARCH: ("ft._list", "ft.dropindex", "ft.drop", "ft.tagvals"),
+    VALKEY_SEARCH: ("ft._list",),
+}
+"""Commands of applications (Redis OM, RedisVL) that the module puts in @admin or @dangerous, by the end of its path."""
+FIRST_TO_DIAL_ADDRESSES = (8, 10)
+"""Before this Redis, Search reaches the other shards by the name that they announce to clients."""
+
+
+def index_commands(spec: Spec) -> list[str]:
+    """Empty without the module: a server does not start if its ACL file names an unknown command."""
+    return [command for module, commands in INDEX_COMMANDS.items() if _loads(spec, module) for command in commands]
+
+
+def search_notes(spec: Spec) -> Iterator[str]:
+    """For a spec whose engine is settled. Not a refusal, because the official images load Search unasked."""
+    name, version = spec.network.announce, version_key(spec.engine.version)
+    if not name or not _loads(spec, REDIS_SEARCH) or version >= FIRST_TO_DIAL_ADDRESSES or spec.shard_count == 1:
+        return
+    if IPv4Address(spec.network.address).is_loopback:
+        yield (
+            f"FT.CREATE and FT.SEARCH will fail: Search dials the other shards at {name}, where a node cannot reach them. If you "
+            "need Search, leave out network.announce; for a sandbox, name search in engine.modules"
+        )
+
+
+def _loads(spec: Spec, module: str) -> bool:
+    return any(PurePosixPath(entry.split()[0]).match(module) for entry in spec.engine.modules or ())
