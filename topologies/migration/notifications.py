@@ -12,6 +12,7 @@ from redis.crc import key_slot
 from topologies.errors import CheckFailed, Unreachable
 from topologies.migration.source import Source
 from topologies.migration.source_server import TIMEOUTS, Login, SourceConnection, SourceServer, binary_client
+from topologies.servers.connect import take_connection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import CHUNK_BYTES, packed
 from topologies.servers.replies import pairs
@@ -29,7 +30,7 @@ class Events:
     """The changes that a server reports. redis-py gives up a connection on which half an event has come."""
 
     def __init__(self, client: Any) -> None:
-        self._connection = client.connection_pool.get_connection()
+        self._connection = take_connection(client)
         self._reader: Any = hiredis.Reader()
         self._send("PSUBSCRIBE", CHANNELS)
         if self.next(TIMEOUTS.command_seconds) is None:

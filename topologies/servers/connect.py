@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import redis
+import redis.cluster
 from redis.backoff import NoBackoff
 from redis.connection import Connection, SSLConnection
 from redis.retry import Retry
@@ -29,8 +30,12 @@ if redis.VERSION >= (7, 2):
     # Made once: redis-py reads its own version from a file for it, and would do so for each node of a cluster.
     _WITH_NAME: dict[str, Any] = {"driver_info": DriverInfo()}
     _WITHOUT_NAME: dict[str, Any] = {"driver_info": None}
-else:  # Celery's kombu 5.6 needs a redis-py below 6.5
+else:  # Celery's kombu allows only older versions
     _WITH_NAME, _WITHOUT_NAME = {}, {"lib_name": None, "lib_version": None}
+
+# Older cluster clients silently drop this option, and would accept a certificate for any name.
+if "ssl_check_hostname" not in redis.cluster.REDIS_ALLOWED_KEYS:
+    redis.cluster.REDIS_ALLOWED_KEYS += ("ssl_check_hostname",)  # type: ignore[assignment]
 
 NO_CHECK_TIME = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which the ssl module has no name for."""
@@ -140,6 +145,12 @@ def open_client(
     if ca:
         client.connection_pool.connection_class = _encrypted_connection(tls)
     return client
+
+
+def take_connection(client: redis.Redis) -> Any:
+    """A connection from the client's pool. Closing the client closes it."""
+    pool: Any = client.connection_pool
+    return pool.get_connection() if redis.VERSION >= (5, 3) else pool.get_connection("PING")
 
 
 def new_connection(

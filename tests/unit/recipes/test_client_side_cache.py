@@ -7,7 +7,7 @@ from redis.cache import CacheEntry, CacheEntryStatus, CacheKey
 
 from topologies.recipes.client_side_cache import ExpiringCache, HotKeys
 
-KEY = CacheKey(command="GET", redis_keys=("a",), redis_args=("GET", "a"))
+KEY = CacheKey(command="GET", redis_keys=("a",))
 
 
 def remember(memory: ExpiringCache) -> None:
