@@ -9,6 +9,7 @@ import pulumi_docker as docker
 from topologies.hosts.docker_client import SSH, address_of, is_local, is_podman
 from topologies.hosts.ssh_forwarding import OPTIONS
 from topologies.plan.nodes import Plan
+from topologies.pulumi_cli.workspace import EMPTY_VARIABLE
 from topologies.spec.host_names import LOCAL_HOST
 
 
@@ -84,8 +85,13 @@ def own_engine(plan: Plan, guard: pulumi.Resource, parent: pulumi.Resource) -> d
 
 
 def _provider_for(name: str, address: str, opts: pulumi.ResourceOptions) -> docker.Provider:
-    options = list(OPTIONS) if address.startswith(SSH) else None
-    return docker.Provider(name, host=address, cert_path="" if is_local(address) else None, ssh_opts=options, opts=opts)
+    """Only tcp:// hosts get certificates. The released provider reads DOCKER_CERT_PATH even if `cert_path` is empty."""
+    if not is_local(address) and not address.startswith(SSH):
+        return docker.Provider(name, host=address, opts=opts)
+    opts = opts.merge(pulumi.ResourceOptions(env_var_mappings={EMPTY_VARIABLE: "DOCKER_CERT_PATH"}))
+    if is_local(address):
+        return docker.Provider(name, host=address, cert_path="", opts=opts)
+    return docker.Provider(name, host=address, ssh_opts=list(OPTIONS), opts=opts)
 
 
 def _host_resources(plan: Plan, name: str, guard: pulumi.Resource, parent: pulumi.Resource) -> HostResources:
