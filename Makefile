@@ -1,6 +1,6 @@
 # `make help` lists the commands. Codes that the scripts end with are kept in their messages; make itself ends with 2.
-SHELL := bash
-.SHELLFLAGS := -euo pipefail -c
+# Not .SHELLFLAGS, which the make 3.81 of macOS ignores.
+SHELL := /usr/bin/env bash -euo pipefail
 MAKEFLAGS += --no-print-directory
 .DEFAULT_GOAL := help
 

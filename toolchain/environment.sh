@@ -8,7 +8,10 @@ REPO_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." >/dev/null && pwd)"
 USER_PATH="$PATH" USER_HOME="${HOME:-}"
 . "$REPO_ROOT/toolchain/paths.sh"
 
-set_variable() { printf 'export %s=%s\n' "$1" "${2@Q}"; }
+set_variable() {
+    local quote="'" escaped="'\"'\"'"
+    printf "export %s='%s'\n" "$1" "${2//$quote/$escaped}"
+}
 
 # in_front DIR: USER_PATH with DIR first; a second `source env.sh` does not make it longer.
 in_front() {
@@ -21,9 +24,17 @@ in_front() {
 # make_passphrase FILE: complete and private from its first moment; of two shells at the same time, one wins for both.
 make_passphrase() {
     umask 077
-    head -c 32 /dev/urandom | od -An -v -tx1 | tr -d ' \n' >"$1.$$"
+    od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' >"$1.$$"
     ln "$1.$$" "$1" 2>/dev/null || true
     rm -f "$1.$$"
+}
+
+has_local_stacks() {
+    case "${PULUMI_BACKEND_URL:-}" in
+    "" | "file://$STATE_ROOT/pulumi" | "file://$STATE_ROOT/pulumi?"*) ;;
+    *) return 1 ;;
+    esac
+    ls "$STATE_ROOT"/pulumi/.pulumi/stacks/redis-topologies/*.json >/dev/null 2>&1
 }
 
 if [ -d "$TOOLCHAIN_BIN" ]; then in_front "$TOOLCHAIN_BIN"; fi
@@ -31,6 +42,7 @@ in_front "$REPO_ROOT/.venv/bin"
 set_variable PATH "$USER_PATH"
 set_variable PULUMI_SKIP_UPDATE_CHECK true
 set_variable PULUMI_HOME "$PULUMI_HOME"
+set_variable REDIS_TOPOLOGIES_EMPTY "" # see EMPTY_VARIABLE in topologies/pulumi_cli/workspace.py
 if [ -z "$USER_HOME" ]; then set_variable HOME "$HOME"; fi
 
 # State in local files, unless another backend is named. Set before anything can fail: without it Pulumi might use another one.
@@ -41,16 +53,17 @@ fi
 # A passphrase for this machine, unless one is given; an empty PULUMI_CONFIG_PASSPHRASE is one, too.
 if [ -z "${PULUMI_CONFIG_PASSPHRASE+set}" ] && [ -z "${PULUMI_CONFIG_PASSPHRASE_FILE:-}" ]; then
     private_folder "$STATE_ROOT"
-    [ -s "$STATE_ROOT/passphrase" ] || make_passphrase "$STATE_ROOT/passphrase"
-    set_variable PULUMI_CONFIG_PASSPHRASE_FILE "$STATE_ROOT/passphrase"
+    if [ ! -s "$STATE_ROOT/passphrase" ] && has_local_stacks; then
+        echo "env.sh: there are stacks, but their passphrase is not in $STATE_ROOT/passphrase;" \
+            "put that file back, or set PULUMI_CONFIG_PASSPHRASE" >&2
+    else
+        [ -s "$STATE_ROOT/passphrase" ] || make_passphrase "$STATE_ROOT/passphrase"
+        set_variable PULUMI_CONFIG_PASSPHRASE_FILE "$STATE_ROOT/passphrase"
+    fi
 fi
 private_folder "$PULUMI_HOME" # plugins
-# Python's Docker package and Pulumi's provider know DOCKER_HOST, but not the contexts of the docker command.
-if [ -z "${DOCKER_HOST:-}" ] && command -v docker >/dev/null 2>&1; then
-    endpoint="$(context_endpoint)"
-    case "$endpoint" in
-    "" | unix:///var/run/docker.sock) ;;
-    *) set_variable DOCKER_HOST "$endpoint" ;;
-    esac
+if [ -f "$REPO_ROOT/.venv/.complete" ] && [ -x "$REPO_ROOT/.venv/bin/python" ]; then
+    PYTHONPATH="$REPO_ROOT" "$REPO_ROOT/.venv/bin/python" -P -m toolchain.docker_environment
+else
+    echo "env.sh: this checkout is not set up yet; run make -C '$REPO_ROOT' setup, then source env.sh again" >&2
 fi
-[ -f "$REPO_ROOT/.venv/.complete" ] || echo "env.sh: this checkout is not set up yet; run: make -C $REPO_ROOT setup" >&2

@@ -1,4 +1,5 @@
 # Functions of the set-up steps: messages, progress, locks, interruption. Sourced, never run.
+# Set-up must work with bash 3.2 and without GNU tools, as on macOS. There `set -e` ignores a failed subshell or pipeline.
 # shellcheck shell=bash
 
 REPO_ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/.." >/dev/null && pwd)"
@@ -13,6 +14,7 @@ EXIT_BROKEN=30 EXIT_USAGE=64 EXIT_UNREACHABLE=69 EXIT_BUSY=75 EXIT_INTERRUPTED=1
 export REPO_ROOT CACHE_ROOT STATE_ROOT EXIT_BROKEN EXIT_USAGE EXIT_UNREACHABLE EXIT_BUSY
 
 private_folder "$STATE_ROOT" && private_folder "$CACHE_ROOT" || exit "$EXIT_UNREACHABLE"
+# shellcheck disable=SC2034 # the steps use it
 LOG_ROOT="$STATE_ROOT/log"
 STEP_NAME="setup"
 
@@ -31,12 +33,29 @@ is_root() { [ "$(id -u)" -eq 0 ]; }
 
 is_debian() { [ -r /etc/debian_version ] && command -v apt-get >/dev/null 2>&1; }
 
+can_install_packages() { is_debian && is_root; }
+
 # hash_of FILE...: one sha256 over names and contents, the same wherever the checkout lies.
-hash_of() { (cd "$REPO_ROOT" && printf '%s\n' "$@" | LC_ALL=C sort | xargs -d '\n' sha256sum | sha256sum | cut -c1-16); }
+hash_of() { (cd "$REPO_ROOT" && "${SHA256[@]}" "$@" | LC_ALL=C sort -k 2 | "${SHA256[@]}" | cut -c1-16); }
+
+# within SECONDS COMMAND...: runs COMMAND, and kills it when it takes longer.
+within() {
+    local deadline=$((SECONDS + $1)) child
+    shift
+    "$@" &
+    child=$!
+    {
+        while kill -0 "$child"; do
+            [ "$SECONDS" -le "$deadline" ] || kill -KILL "$child"
+            sleep 0.05
+        done
+        wait "$child"
+    } 2>/dev/null
+}
 
 # Runs a command that ends when this shell does, also when the shell is killed (Linux).
 WITH_PARENT=(env)
-if command -v setpriv >/dev/null 2>&1; then WITH_PARENT=(setpriv --pdeathsig TERM); fi
+if setpriv --pdeathsig TERM true >/dev/null 2>&1; then WITH_PARENT=(setpriv --pdeathsig TERM); fi
 
 # The process group of the command that run_shown is waiting for, so that an interruption reaches all of it.
 CURRENT_GROUP=""
@@ -47,7 +66,7 @@ stop_current() {
     CURRENT_GROUP=""
     kill -TERM -- "-$group" 2>/dev/null || return 0
     # A step has ten seconds to clean up in its EXIT trap, then it is killed.
-    for tries in $(seq 100); do
+    for ((tries = 0; tries < 100; tries++)); do
         kill -0 -- "-$group" 2>/dev/null || return 0
         sleep 0.1
     done
@@ -101,26 +120,37 @@ run_shown() {
     return "$status"
 }
 
-# take_lock NAME: waits until no other process holds the lock NAME, and holds it until drop_lock or the end of this shell.
-# Children that outlive this shell, such as the engine, must be started with LOCK_FD closed.
-take_lock() {
-    mkdir -p "$CACHE_ROOT"
-    exec {LOCK_FD}>"$CACHE_ROOT/$1.lock"
-    if ! flock -n "$LOCK_FD"; then
-        say "waiting for another process that runs '$1' (lock $CACHE_ROOT/$1.lock)"
-        flock -w 3600 "$LOCK_FD" || die "$EXIT_BUSY" "another process has been running '$1' for an hour; end it or try later"
+# try_lock: locks file descriptor 9; status 1 when another process holds the lock. A bare Linux has no Python, and macOS no flock.
+try_lock() {
+    if command -v flock >/dev/null 2>&1; then
+        flock -n 9
+    else
+        "${PYTHON:-python3}" -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX | fcntl.LOCK_NB)' 2>/dev/null
     fi
 }
 
-drop_lock() {
-    exec {LOCK_FD}>&-
+# take_lock NAME: waits until no other process holds the lock NAME, and holds it until drop_lock or the end of this shell.
+# Children that outlive this shell, such as the engine, must be started with file descriptor 9 closed.
+take_lock() {
+    local deadline=$((SECONDS + 3600))
+    mkdir -p "$CACHE_ROOT"
+    exec 9>"$CACHE_ROOT/$1.lock"
+    try_lock && return
+    [ $? -eq 1 ] || die "$EXIT_UNREACHABLE" "$CACHE_ROOT/$1.lock cannot be locked; put flock or python3 on PATH"
+    say "waiting for another process that runs '$1' (lock $CACHE_ROOT/$1.lock)"
+    until try_lock; do
+        [ "$SECONDS" -lt "$deadline" ] || die "$EXIT_BUSY" "another process has been running '$1' for an hour; end it or try later"
+        sleep 0.5
+    done
 }
+
+drop_lock() { exec 9>&-; }
 
 # free_megabytes DIR: free space on the file system of DIR, which need not exist yet.
 free_megabytes() {
     local dir="$1"
     while [ ! -d "$dir" ]; do dir="$(dirname "$dir")"; done
-    df -Pm "$dir" | awk 'NR == 2 {print $4}'
+    df -Pk "$dir" | awk 'NR == 2 {print int($4 / 1024)}'
 }
 
 # need_room DIR MEGABYTES WHAT: ends this step when there is too little free space for WHAT.

@@ -8,8 +8,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 trap 'exit "$EXIT_INTERRUPTED"' INT TERM HUP
-started="$(date +%s%N)"
 for step in packages python engine; do bash "$TOOLCHAIN_SOURCE/steps/$step.sh"; done
 if [ "${1:-none}" != none ]; then bash "$TOOLCHAIN_SOURCE/steps/images.sh" "$@"; fi
 bash "$TOOLCHAIN_SOURCE/steps/pulumi.sh"
-say "$(awk -v since="$started" -v now="$(date +%s%N)" 'BEGIN {printf "ready after %.1f s", (now - since) / 1e9}')"
+say "ready after $SECONDS s"

@@ -20,6 +20,7 @@ export REDIS_TOPOLOGIES_STRICT=1 # a warning, for example of a weak quorum, fail
 
 pulumi_in() { (cd "$1" && pulumi "${@:2}" --stack ci --non-interactive --color never); }
 
+# shellcheck disable=SC2317,SC2329 # the trap calls it
 clean_up() {
     redis-topologies down --data delete --skip-preview --project "$after" --pulumi-stack ci >"$work/down.log" 2>&1 || cat "$work/down.log"
     rm -rf "$work"

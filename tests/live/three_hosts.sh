@@ -72,6 +72,7 @@ lose() {
     local pid
     pid="$(cat "$2/h$1/pid")"
     for shim in $(pgrep -f -- "$2/h$1/exec" || true); do pkill -KILL -P "$shim" || true; done
+    # shellcheck disable=SC2046 # one argument for each process
     kill -KILL "$pid" $(pgrep -f -- "$2/h$1/exec" || true) 2>/dev/null || true
     while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
 }

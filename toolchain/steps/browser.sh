@@ -12,7 +12,7 @@ install_package() {
 
 main() {
     if ! command -v chromium >/dev/null 2>&1; then
-        is_debian && is_root || die "$EXIT_UNREACHABLE" "chromium is missing, and only root on Debian installs it here"
+        can_install_packages || die "$EXIT_UNREACHABLE" "chromium is missing, and only root on Debian installs it here"
         take_lock browser
         run_shown "installing chromium" "$LOG_ROOT/browser-apt.log" bash "$0" work install_package ||
             die "$EXIT_UNREACHABLE" "apt-get could not install chromium (log $LOG_ROOT/browser-apt.log)"

@@ -15,7 +15,7 @@ install_package() {
 
 main() {
     if ! has_compose; then
-        { is_debian && is_root; } || die "$EXIT_UNREACHABLE" "Docker Compose is missing, and only root on Debian installs it here"
+        can_install_packages || die "$EXIT_UNREACHABLE" "Docker Compose is missing, and only root on Debian installs it here"
         take_lock compose
         run_shown "installing docker-compose" "$LOG_ROOT/compose-apt.log" bash "$0" work install_package ||
             die "$EXIT_UNREACHABLE" "apt-get could not install docker-compose (log $LOG_ROOT/compose-apt.log)"

@@ -8,6 +8,19 @@ LOCAL_SOCKET=unix:///var/run/docker.sock
 START_TIMEOUT_SECONDS=60
 ENGINE_LOG="$LOG_ROOT/dockerd.log"
 
+# context_endpoint: the engine's address in the docker command's current context; nothing for the default one. The command itself is
+# called only for another context, because it waits for the engine.
+context_endpoint() {
+    local context="${DOCKER_CONTEXT:-}"
+    if [ -z "$context" ]; then
+        context="$(sed -n 's/.*"currentContext" *: *"\([^"]*\)".*/\1/p' "${DOCKER_CONFIG:-$HOME/.docker}/config.json" 2>/dev/null)" || true
+    fi
+    case "$context" in
+    "" | default) ;;
+    *) docker context inspect --format '{{.Endpoints.docker.Host}}' "$context" 2>/dev/null || true ;;
+    esac
+}
+
 endpoint() {
     local found="${DOCKER_HOST:-}"
     [ -n "$found" ] || found="$(context_endpoint)"
@@ -15,12 +28,12 @@ endpoint() {
 }
 
 # probe: prints the engine's version, or the client's error message with status 1.
-probe() { timeout -k 1 10 docker version --format '{{.Server.Version}}' 2>&1; }
+probe() { within 10 docker version --format '{{.Server.Version}}' 2>&1; }
 
 report() {
     local version="$1" how="$2" running
     running="$(docker ps --quiet | wc -l)"
-    say "Docker $version at $(endpoint)$how, $running containers running"
+    say "Docker $version at $(endpoint)$how, $((running)) containers running"
 }
 
 # processes NAME: ids of running processes called NAME, without zombies.
@@ -52,7 +65,7 @@ remove_leftovers() {
 
 rotate_log() {
     mkdir -p "$LOG_ROOT"
-    if [ -f "$ENGINE_LOG" ] && [ "$(stat -c %s "$ENGINE_LOG")" -gt 10000000 ]; then mv -f "$ENGINE_LOG" "$ENGINE_LOG.old"; fi
+    if [ -f "$ENGINE_LOG" ] && [ "$(wc -c <"$ENGINE_LOG")" -gt 10000000 ]; then mv -f "$ENGINE_LOG" "$ENGINE_LOG.old"; fi
 }
 
 start_local() {
@@ -65,7 +78,7 @@ start_local() {
     remove_leftovers
     rotate_log
     # In a new session, without our lock and terminal, so that the engine outlives this shell.
-    setsid --fork dockerd >>"$ENGINE_LOG" 2>&1 </dev/null {LOCK_FD}>&-
+    setsid --fork dockerd >>"$ENGINE_LOG" 2>&1 </dev/null 9>&-
 }
 
 # await_engine: waits until the engine answers, at most START_TIMEOUT_SECONDS, and not when its process has ended.

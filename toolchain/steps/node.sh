@@ -31,7 +31,7 @@ install_modules() {
 main() {
     take_lock node
     if ! has node || ! has npm; then
-        is_debian && is_root || die "$EXIT_UNREACHABLE" "Node.js or npm is missing, and only root on Debian installs them here;" \
+        can_install_packages || die "$EXIT_UNREACHABLE" "Node.js or npm is missing, and only root on Debian installs them here;" \
             "install Node.js $OLDEST or newer with npm, then run it again"
         run_shown "installing nodejs npm" "$LOG_ROOT/node-apt.log" bash "$0" work install_packages ||
             die "$EXIT_UNREACHABLE" "apt-get could not install nodejs and npm (log $LOG_ROOT/node-apt.log)"

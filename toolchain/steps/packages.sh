@@ -7,35 +7,37 @@ set -euo pipefail
 STEP_NAME=packages
 
 missing=()
-PURPOSE="${*: -1}"
+PURPOSE="${2:-${1:-}}" # after "work", if that is given
 
 # need PACKAGES TEST...: adds PACKAGES to the missing ones when TEST fails.
 need() {
-    local packages="$1"
+    local packages="$1" package
     shift
-    # shellcheck disable=SC2206
-    "$@" >/dev/null 2>&1 || missing+=($packages)
+    "$@" >/dev/null 2>&1 && return
+    for package in $packages; do
+        [[ " ${missing[*]:-} " == *" $package "* ]] || missing+=("$package")
+    done
 }
 
 has() { command -v "$1"; }
 
 has_python() {
     local name
-    for name in "${PYTHON:-}" python3 python3.13 python3.12 python3.11; do
+    for name in "${PYTHON:-}" python3 python3.14 python3.13 python3.12 python3.11; do
         [ -n "$name" ] && command -v "$name" && "$name" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' && return
     done
     [ -f "$REPO_ROOT/.venv/.complete" ]
 }
 
 # With an engine that runs already, or on another machine (DOCKER_HOST, a context), none has to be installed.
-has_engine() { [ -n "${DOCKER_HOST:-}" ] || command -v dockerd || timeout 10 docker version; }
+has_engine() { [ -n "${DOCKER_HOST:-}" ] || command -v dockerd || within 10 docker version; }
 
 # Since Debian 13 the client is a separate package.
 client_package() { apt-cache show docker-cli 2>/dev/null | grep -q '^Package:' && echo docker-cli || echo docker.io; }
 
 find_missing() {
     missing=()
-    need ca-certificates test -s /etc/ssl/certs/ca-certificates.crt
+    if is_debian; then need ca-certificates test -s /etc/ssl/certs/ca-certificates.crt; fi
     need "python3 python3-venv" has_python
     if [ "$PURPOSE" = lint ]; then
         need shellcheck has shellcheck
@@ -45,7 +47,6 @@ find_missing() {
     need "docker.io iptables" has_engine
     need procps has pgrep
     need curl has curl
-    if [ "${#missing[@]}" -gt 0 ]; then mapfile -t missing < <(printf '%s\n' "${missing[@]}" | awk '!seen[$0]++'); fi
 }
 
 install_missing() {
@@ -63,7 +64,7 @@ main() {
         return
     fi
     # Not every machine needs all of them. A later step that cannot work without one says so.
-    if ! is_debian || ! is_root; then
+    if ! can_install_packages; then
         say "not installed, as that takes root on Debian: ${missing[*]}"
         return
     fi

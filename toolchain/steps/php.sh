@@ -15,7 +15,7 @@ install_packages() {
 main() {
     take_lock php
     if ! has_extension; then
-        if ! is_debian || ! is_root; then
+        if ! can_install_packages; then
             die "$EXIT_UNREACHABLE" "PHP with its Redis extension is missing, and only root on Debian installs it here"
         fi
         run_shown "installing php" "$LOG_ROOT/php.log" bash "$0" work install_packages ||

@@ -4,7 +4,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=postgres
 
-find_server() { ls /usr/lib/postgresql/*/bin/postgres 2>/dev/null | sort -V | tail -n 1; }
+find_server() { compgen -G '/usr/lib/postgresql/*/bin/postgres' | sort -V | tail -n 1; }
 
 # Tests start servers of their own. The one that the package would make and start on its first installation is not wanted here.
 SETTINGS=/etc/postgresql-common/createcluster.conf
@@ -22,7 +22,7 @@ install_packages() {
 main() {
     take_lock postgres
     if [ -z "$(find_server)" ]; then
-        is_debian && is_root || die "$EXIT_UNREACHABLE" "PostgreSQL is missing, and only root on Debian installs it here;" \
+        can_install_packages || die "$EXIT_UNREACHABLE" "PostgreSQL is missing, and only root on Debian installs it here;" \
             "install it so that /usr/lib/postgresql/VERSION/bin/postgres is there, then run it again"
         run_shown "installing postgresql" "$LOG_ROOT/postgres.log" bash "$0" work install_packages ||
             die "$EXIT_UNREACHABLE" "apt-get could not install postgresql (log $LOG_ROOT/postgres.log)"

@@ -52,13 +52,14 @@ reachable() {
 }
 
 work_download() {
-    local folder="$1" archive helper
+    local folder="$1" archive checksum helper
     # shellcheck disable=SC2064
-    trap "rm -rf '$folder'" EXIT
+    trap "rm -rf $(printf %q "$folder")" EXIT
     trap 'exit 130' INT TERM HUP
     archive="pulumi-v$PULUMI_VERSION-$(platform x64).tar.gz"
     fetch 900 "$DOWNLOAD_SITE/releases/sdk/$archive" "$folder/$archive"
-    (cd "$folder" && grep -F "  $archive" checksums.txt | sha256sum --check --strict)
+    checksum="$(cd "$folder" && "${SHA256[@]}" "$archive")"
+    grep -qxF "$checksum" "$folder/checksums.txt" || die "$EXIT_BROKEN" "$archive does not have its published checksum"
     tar -C "$folder" -xzf "$folder/$archive"
     for helper in "${HELPERS[@]}"; do install_piece "$folder/pulumi/$helper" "$helper"; done
     install_piece "$folder/pulumi/pulumi" pulumi
@@ -66,7 +67,7 @@ work_download() {
 
 # ---- built from Go modules ------------------------------------------------------------------------------------------------
 
-older() { [ "$1" != "$2" ] && [ "$(printf '%s\n%s\n' "$1" "$2" | sort -V | head -n 1)" = "$1" ]; }
+older() { [ "$1" != "$2" ] && [ "$(printf '%s\n%s\n' "$1" "$2" | sort -t . -k 1,1n -k 2,2n -k 3,3n | head -n 1)" = "$1" ]; }
 
 # need_go: puts a Go on PATH that is new enough for go.mod. It installs a missing one (Debian, root). One that is too old fetches a
 # newer one from the module proxy, checked against the public checksum database.
@@ -75,7 +76,7 @@ need_go() {
     wanted="$(sed -n 's/^go //p' "$TOOLCHAIN_SOURCE/pulumi/go.mod")"
     if ! command -v go >/dev/null 2>&1 && [ -x /usr/local/go/bin/go ]; then PATH="/usr/local/go/bin:$PATH"; fi
     if ! command -v go >/dev/null 2>&1; then
-        is_debian && is_root || die "$EXIT_UNREACHABLE" "Pulumi $PULUMI_VERSION is neither on PATH nor can it be downloaded from" \
+        can_install_packages || die "$EXIT_UNREACHABLE" "Pulumi $PULUMI_VERSION is neither on PATH nor can it be downloaded from" \
             "$DOWNLOAD_SITE, and there is no Go to build it; install Pulumi $PULUMI_VERSION or Go $wanted and run make setup again"
         run_shown "installing Go" "$LOG_ROOT/apt.log" env DEBIAN_FRONTEND=noninteractive \
             apt-get -qy -o DPkg::Lock::Timeout=120 install --no-install-recommends golang-go ||
@@ -159,7 +160,7 @@ in_work() {
 work() {
     local piece="$1" folder="$2"
     # shellcheck disable=SC2064
-    trap "rm -rf '$folder'" EXIT
+    trap "rm -rf $(printf %q "$folder")" EXIT
     trap 'exit 130' INT TERM HUP
     "work_$piece" "$folder"
 }

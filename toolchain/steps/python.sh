@@ -13,7 +13,7 @@ STAMP="$VENV/.complete"
 # PATH after `source env.sh` and about to be removed.
 find_python() {
     local name path
-    for name in "${PYTHON:-}" python3 python3.13 python3.12 python3.11; do
+    for name in "${PYTHON:-}" python3 python3.14 python3.13 python3.12 python3.11; do
         while [ -n "$name" ] && read -r path; do
             case "$path" in "$VENV"/*) continue ;; esac
             if "$path" -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
@@ -60,7 +60,14 @@ make_environment() {
 add_command() {
     local command="$VENV/bin/redis-topologies"
     [ -x "$command" ] && return
-    printf '#!%s\nfrom topologies.commands.main import main\n\nmain()\n' "$VENV/bin/python" >"$command.$$"
+    # Both sh and Python read this file, because the path in a #! line cannot contain a space.
+    cat >"$command.$$" <<EOF
+#!/bin/sh
+"exec" "$VENV/bin/python" "\$0" "\$@"
+from topologies.commands.main import main
+
+main()
+EOF
     chmod +x "$command.$$"
     mv "$command.$$" "$command"
 }
@@ -75,7 +82,7 @@ main() {
     fi
     python="$(find_python)" || die "$EXIT_UNREACHABLE" "no Python 3.11 or newer with its venv module was found;" \
         "install one (Debian: apt-get install python3 python3-venv) or name one: PYTHON=/path/to/python3 make setup"
-    take_lock "python-$(printf '%s' "$REPO_ROOT" | cksum | cut -d ' ' -f 1)" # every checkout has its own .venv
+    take_lock "python-$(printf '%s' "$REPO_ROOT" | "${SHA256[@]}" | cut -c1-16)" # every checkout has its own .venv
     is_complete || run_shown "installing locked packages into .venv" "$LOG_ROOT/python.log" bash "$0" work "$python" ||
         die "$EXIT_UNREACHABLE" "the packages of requirements.txt could not be installed (log $LOG_ROOT/python.log);" \
             "check the connection to the package index and the free disk space, then run make setup again"

@@ -62,6 +62,11 @@ def test_a_server_whose_certificate_has_expired_can_be_reached_to_replace_it(ser
     assert open_client(server, "admin", "secret", TIMEOUTS, AUTHORITY.certificates, protocol=2).set("a", "b")
 
 
+def test_a_cluster_client_passes_every_tls_option_on_to_its_nodes() -> None:
+    options = connect.client_options("app", "secret", ca=AUTHORITY.certificates)
+    assert redis.cluster.cleanup_kwargs(**options).keys() >= {"ssl", "ssl_ca_data", "ssl_check_hostname"}
+
+
 def test_applications_refuse_it(server: tuple[str, int]) -> None:
     with pytest.raises(ssl.SSLCertVerificationError, match="expired"):
         certificate_of(server, AUTHORITY.certificates, "127.0.0.1")

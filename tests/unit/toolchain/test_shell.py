@@ -22,6 +22,7 @@ SCRIPTS = sorted(
 )
 BASH = shutil.which("bash") or "/bin/bash"
 SHOW = "PATH PULUMI_BACKEND_URL PULUMI_CONFIG_PASSPHRASE_FILE PULUMI_SKIP_UPDATE_CHECK PULUMI_HOME DOCKER_HOST"
+SHOW += " REDIS_TOPOLOGIES_EMPTY no_grpc_proxy"
 
 
 def sourced(home: Path, before: str = "", **environment: str) -> dict[str, str]:
@@ -115,6 +116,21 @@ def test_two_shells_at_the_same_time_agree_on_one_passphrase(tmp_path: Path) -> 
 def test_env_keeps_the_passphrase_of_the_first_time(tmp_path: Path) -> None:
     first = Path(sourced(tmp_path)["PULUMI_CONFIG_PASSPHRASE_FILE"]).read_text()
     assert Path(sourced(tmp_path)["PULUMI_CONFIG_PASSPHRASE_FILE"]).read_text() == first
+
+
+def test_env_makes_no_new_passphrase_for_stacks_that_exist(tmp_path: Path) -> None:
+    passphrase = Path(sourced(tmp_path)["PULUMI_CONFIG_PASSPHRASE_FILE"])
+    stacks = passphrase.parent / "pulumi" / ".pulumi" / "stacks" / "redis-topologies"
+    stacks.mkdir(parents=True)
+    (stacks / "shop.json").touch()
+    passphrase.unlink()
+    assert sourced(tmp_path)["PULUMI_CONFIG_PASSPHRASE_FILE"] == ""
+    assert not passphrase.exists()
+
+
+def test_env_keeps_pulumi_away_from_a_proxy(tmp_path: Path) -> None:
+    found = sourced(tmp_path, f"source {PROJECT_FOLDER}/env.sh", https_proxy="http://127.0.0.1:9", no_proxy="example.org")
+    assert found["no_grpc_proxy"] == "example.org,127.0.0.1,localhost"
 
 
 def test_env_leaves_what_the_user_has_set(tmp_path: Path) -> None:
