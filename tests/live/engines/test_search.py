@@ -33,6 +33,7 @@ def assert_manages_indexes(access):
     assert not describe_drift(access)
 
 
+@pytest.mark.release
 def test_a_stack_that_gets_search_lets_app_manage_indexes(image, tmp_path, pytestconfig):
     spec = {"topology": "replication", "replicas": 1, "engine": {"image": image, "modules": "none"}}
     with deployed_stack("search", spec, tmp_path, pytestconfig) as stack:

@@ -4,6 +4,8 @@ import os
 import shlex
 from pathlib import Path
 
+import pytest
+
 from tests.live.harness import engine, fresh_name
 from topologies.pulumi_cli.backend import local_backend
 from topologies.pulumi_cli.install import PLUGIN, plugin_version
@@ -21,6 +23,7 @@ docker.Volume("data", name=pulumi.get_stack(), opts=pulumi.ResourceOptions(provi
 """
 
 
+@pytest.mark.release
 def test_it_starts_without_them_and_replaces_nothing_of_an_earlier_release(tmp_path):
     real = Path(os.environ["PULUMI_HOME"], "plugins", f"resource-docker-v{plugin_version()}", PLUGIN)
     (tmp_path / PLUGIN).write_text(f'#!/bin/sh\n[ -z "$DOCKER_CERT_PATH" ] && exec {shlex.quote(str(real))} "$@"\n')

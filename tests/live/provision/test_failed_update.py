@@ -1,5 +1,7 @@
 """`--continue-on-error` does not carry a rolling replacement past a node that must stay."""
 
+import pytest
+
 from tests.live.harness import deployed_stack
 from topologies.servers.application_client import application_client
 
@@ -7,6 +9,7 @@ SPEC = {"topology": "cluster", "replicas": 0, "persistence": {"policy": "none"}}
 KEY_OF_FIRST_SHARD = "b"
 
 
+@pytest.mark.release
 def test_a_refusal_is_a_sentence_and_later_nodes_and_the_outputs_stay(tmp_path, pytestconfig):
     with deployed_stack("failed", SPEC, tmp_path, pytestconfig) as stack:
         with application_client(stack.access()) as client:
@@ -16,7 +19,6 @@ def test_a_refusal_is_a_sentence_and_later_nodes_and_the_outputs_stay(tmp_path, 
         stack.configure(**{"limits.processes": "999"})
 
         result = stack.up("--continue-on-error").failed().says("Nothing was replaced", "the update stops here")
-        print(result.text, stack.script("up").text)
 
         assert "Traceback" not in result.text
         assert {name: stack.container(name).id for name in nodes} == nodes
