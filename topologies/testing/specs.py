@@ -57,7 +57,14 @@ def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any
         base = _without(base, *OF_ONE_TOPOLOGY)
     if isinstance(engine := asked.get("engine"), Mapping) and engine.keys() & {"name", "version", "image"}:
         base["engine"] = _without(base.get("engine", {}), *OF_ONE_IMAGE)
-    return _merged(_merged(base, FOR_TESTS.get(str(topology), {})), asked)
+    for_tests = FOR_TESTS.get(str(topology), {})
+    if _names_search(_merged(base, asked).get("engine")):  # it would dial the other shards at localhost
+        for_tests = _without(for_tests, "network")
+    return _merged(_merged(base, for_tests), asked)
+
+
+def _names_search(engine: object) -> bool:
+    return isinstance(engine, Mapping) and "search" in str(engine.get("modules")).lower()
 
 
 def _with_engine_section(fields: Mapping[str, Any]) -> dict[str, Any]:
