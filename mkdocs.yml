@@ -30,6 +30,7 @@ nav:
   - Design a stack:
       - Choose a topology: guide/choosing.md
       - Engines and modules: guide/engines.md
+      - Contexts, proxies, daemon options: guide/machine.md
       - Guarantees: guarantees.md
       - Limits: limits.md
       - TLS: guide/tls.md
