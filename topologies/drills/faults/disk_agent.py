@@ -66,7 +66,9 @@ def _attach(image: Path, control: int) -> str:
 
 
 def sizes() -> None:
-    found = {str(file.relative_to(DATA)): file.stat().st_size for file in sorted(DATA.rglob("*")) if file.is_file()}
+    files = {str(file.relative_to(DATA)): file for file in sorted(DATA.rglob("*"))}
+    # `pinned` has hard links to the other files.
+    found = {name: file.stat().st_size for name, file in files.items() if not name.startswith("pinned") and file.is_file()}
     print(json.dumps(found), flush=True)
 
 
