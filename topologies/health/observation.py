@@ -4,11 +4,11 @@ Nothing is changed. What is wrong with the stack is decided in `problems.py`.
 """
 
 import hashlib
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from topologies import real_time as time
 from topologies.errors import Busy, NotOurs, ToolkitError
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
