@@ -5,6 +5,7 @@ usage: redis-topologies backup create --stack NAME [--json]        a snapshot of
        redis-topologies backup show [ID|latest] --stack NAME       everything about one backup
        redis-topologies backup verify [ID|latest] --stack NAME     read a backup completely and compare it with its manifest
        redis-topologies backup check --stack NAME [--read-data]    checks of repository, age, verification and key
+       redis-topologies backup accept ID --stack NAME              trust a backup that is far smaller than the one before
        redis-topologies backup prune --stack NAME [--dry-run]      remove what the retention does not keep
        redis-topologies backup rehearse [ID|latest] --stack NAME   restore into a temporary stack, use it, measure
        redis-topologies backup rehearse --if-due --stack NAME      the same when backup.rehearsal says so; for cron, a timer, CI
@@ -114,14 +115,14 @@ def list_command(context: typer.Context, stack: NameOption = None, as_json: Json
 def cells(row: BackupSummary) -> Iterator[str]:
     """One backup for the table."""
     yield row.id
-    yield row.state
+    yield "suspect" if row.suspicion and row.state == "complete" else row.state
     yield str(row.shards or "")
     yield f"{row.keys:,}" if row.keys is not None else ""
     yield format_bytes(row.bytes) if row.bytes is not None else ""
     yield "none" if row.consistent else f"{row.skew_seconds:.2f} s" if row.skew_seconds is not None else ""
     yield row.engine or ""
     yield str(row.verified or "no")[:19]
-    yield "" if row.state == "complete" else str(row.reason or "")
+    yield row.reason or row.suspicion or ""
 
 
 @app.command("show")
@@ -218,6 +219,17 @@ def check_command(
         hint = "" if one.ok or not one.hint else f" -> {one.hint}"
         make_console().print(f"{'ok ' if one.ok else 'BAD'} {one.name}: {one.text}{hint}")
     return ExitCode.OK if all(one.ok for one in found) else ExitCode.MISSED
+
+
+@app.command("accept")
+def accept_command(
+    context: typer.Context,
+    backup: Annotated[str, typer.Argument(metavar="ID", help="A backup, or the beginning of its name.")],
+    stack: NameOption = None,
+) -> None:
+    """Trust a suspect backup, because its data was deleted on purpose."""
+    accepted = run_job(backups_of(stack_of(context, stack)), protocol.Accept(backup), make_console(stderr=True).print)
+    make_console().print(f"backup {accepted} is trusted; earlier ones are pruned as backup.retention says")
 
 
 @app.command("prune")

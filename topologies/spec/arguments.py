@@ -91,6 +91,8 @@ class BackupSettingsArgs(TypedDict, total=False):
     the skew"""
     rate_limit: int | str | None
     """read limit per second for all shards together, for example `40mb`; default: no limit"""
+    max_shrink_percent: int
+    """a backup that has shrunk by more is suspect, and displaces no earlier one; 100 turns the check off"""
     point_in_time: bool
     """archive every write continuously, so that any second can be restored; needs append-only files"""
     retention: RetentionArgs

@@ -1,6 +1,5 @@
 """How a job is talked to, and what making a backup decides on its way."""
 
-import contextlib
 import os
 import shutil
 from datetime import UTC, datetime
@@ -18,7 +17,7 @@ from topologies.backup.job.protocol import Create
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.restic import Repository
-from topologies.errors import ToolkitError, Unreachable
+from topologies.errors import Unreachable
 from topologies.spec.fields.backup import BackupSettings
 
 
@@ -39,43 +38,6 @@ def test_only_what_runs_before_this_one_left_is_interrupted_snapshots() -> None:
     known = [entry("20260101", "complete"), entry("20260102", "unfinished"), entry("20260103", "failed"),
              entry("20260104", "unfinished")]  # fmt: skip
     assert interrupted_snapshots(known, before="20260104") == ["20260102-1"]
-
-
-def test_debris_is_looked_for_unless_the_last_run_ended_well(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    looked: list[str] = []
-    outcomes: list[ToolkitError | SimpleNamespace] = []
-    good = SimpleNamespace(ended=1.0, id="20260101T000000.000Z", model_dump=lambda **_: {})
-
-    def look() -> list[BackupEntry]:
-        looked.append("looked")
-        return []
-
-    def make(*_: object) -> SimpleNamespace:
-        outcome = outcomes.pop(0)
-        if isinstance(outcome, ToolkitError):
-            raise outcome
-        return outcome
-
-    session = SimpleNamespace(
-        access=lambda: None, home=BackupHome(tmp_path), report=lambda _: None, watch=None, settings=BackupSettings(),
-        repository=SimpleNamespace(may_be_locked=lambda: False), own_entries=look,
-    )  # fmt: skip
-    monkeypatch.setattr(container_job, "leave_processors_to_servers", lambda: None)
-    monkeypatch.setattr(container_job, "ensure_password", lambda _: True)
-    monkeypatch.setattr(container_job, "create_with_retry", make)
-
-    def run(outcome: ToolkitError | SimpleNamespace) -> int:
-        outcomes.append(outcome)
-        before = len(looked)
-        with contextlib.suppress(ToolkitError):
-            container_job.do_create(cast(JobContext, session), Create())
-        return len(looked) - before
-
-    assert run(good) == 1, "a new home may belong to an old repository"
-    assert run(good) == 0
-    assert run(Unreachable("the repository is away")) == 0
-    assert run(good) == 1
-    assert run(good) == 0
 
 
 def test_a_repository_on_the_disk_of_the_servers_leaves_them_a_part_of_it(
@@ -107,12 +69,12 @@ def test_a_folder_without_locks_need_not_be_unlocked(tmp_path: Path) -> None:
 
 def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disk of the repository is not mounted: backups went to the disk below it, and success was reported."""
-    home, made = BackupHome(tmp_path), SimpleNamespace(ended=1.0, id="20260101T000000.000Z", model_dump=lambda **_: {})
+    home, made = BackupHome(tmp_path), SimpleNamespace(ended=1.0, id="20260101T000000.000Z", suspicion=None)
     done: list[str] = []
 
     def create(repository: str) -> None:
         job = SimpleNamespace(
-            access=lambda: None, home=home, report=lambda _: None, watch=None, own_entries=list, stack="shop",
+            access=lambda: None, home=home, report=lambda _: None, watch=None, entries=list, own_entries=list, owner="", stack="shop",
             settings=BackupSettings(repository=repository), repository=SimpleNamespace(init=lambda: done.append(repository)),
         )  # fmt: skip
         container_job.do_create(cast(JobContext, job), Create())

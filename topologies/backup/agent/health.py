@@ -7,6 +7,7 @@ from typing import Any
 
 from topologies.backup.agent.schedule import REHEARSAL_GRACE, is_ahead, rehearsal_due
 from topologies.backup.agent.tasks import AgentState, Step
+from topologies.backup.repository.suspect_backups import explain_suspect
 from topologies.spec.fields.backup import BackupSettings
 
 
@@ -38,6 +39,8 @@ def judge(
         parts.append(f"next {datetime.fromisoformat(agent['next']).isoformat(timespec='minutes')}")
     if failure:
         problems.append(f"the last backup failed {age(now, failure['at'])} ago: {failure['reason']}")
+    if success and success.get("suspicion"):
+        problems.append(explain_suspect(stack, success["id"], success["suspicion"]))
     problems += _failing_steps(agent)
     limit = settings.objectives.rpo_seconds
     if success and is_ahead(datetime.fromtimestamp(success["at"], UTC), now):

@@ -27,9 +27,12 @@ USER = "backup"
 FAILOVER_SECONDS = 30.0
 POLL_SECONDS = 0.5
 
+Judge = Callable[[Manifest], str]
+"""Says why a new backup is suspect; empty if it is not."""
+
 
 def create(
-    access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report, watch: Watch
+    access: Access, settings: BackupSettings, repository: Repository, backup_id: str, report: Report, watch: Watch, judge: Judge
 ) -> Manifest:
     """Back the stack up; returns the manifest of a complete backup.
 
@@ -61,21 +64,23 @@ def create(
         with contextlib.suppress(ToolkitError):  # perhaps the repository is what failed
             store_manifest(repository, manifest, inventory.owner)
         raise failure
+    manifest = manifest.model_copy(update={"suspicion": judge(manifest) or None})
     store_manifest(repository, manifest, inventory.owner)
     return manifest
 
 
 def create_with_retry(
-    access: Access, settings: BackupSettings, repository: Repository, new_id: Callable[[], str], report: Report, watch: Watch
-) -> Manifest:
+    access: Access, settings: BackupSettings, repository: Repository, new_id: Callable[[], str], report: Report, watch: Watch,
+    judge: Judge,
+) -> Manifest:  # fmt: skip
     """As `create`, and once more when a source stopped in the middle. A server that dies or is promoted closes the connection
     of its reader. The interrupted backup stays in the catalogue as failed."""
     try:
-        return create(access, settings, repository, new_id(), report, watch)
+        return create(access, settings, repository, new_id(), report, watch, judge)
     except StreamBroken as error:
         report(f"{error}; the backup is repeated")
     _await_sources(access, settings)
-    return create(access, settings, repository, new_id(), report, watch)
+    return create(access, settings, repository, new_id(), report, watch, judge)
 
 
 def _await_sources(access: Access, settings: BackupSettings) -> None:
@@ -103,7 +108,8 @@ def _slots_stayed(fleet: Fleet, inventory: Inventory, before: tuple[Slots, ...])
 
 def store_manifest(repository: Repository, manifest: Manifest, owner: str) -> str:
     """Store the entry that makes a set of snapshots a backup; returns its id."""
-    tags = tags_of(manifest.stack, manifest.id, "manifest", state=manifest.state, owner=owner)
+    suspect = "yes" if manifest.suspicion else "no"
+    tags = tags_of(manifest.stack, manifest.id, "manifest", state=manifest.state, owner=owner, suspect=suspect)
     return repository.store_text(MANIFEST_FILE, manifest.model_dump_json(indent=1), tags)
 
 

@@ -2,6 +2,7 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.protocol import JobSetup, Watch
@@ -9,6 +10,7 @@ from topologies.backup.repository.catalogue import LATEST, MANIFEST_FILE, Backup
 from topologies.backup.repository.home import CA_FILE, IMPORTED, BackupHome
 from topologies.backup.repository.manifest import Manifest, missing_snapshots
 from topologies.backup.repository.restic import Repository
+from topologies.backup.repository.suspect_backups import UNLIMITED_PERCENT, explain_suspect, trusted, with_missing_verdicts
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.progress import Report
 from topologies.spec.fields.backup import VOLUME, BackupSettings
@@ -58,18 +60,25 @@ class JobContext:
 
     def entries(self) -> list[BackupEntry]:
         self.require_repository()
-        return entries(self.repository.snapshots(stack=self.stack), self.stack)
+        known = entries(self.repository.snapshots(stack=self.stack), self.stack)
+        if self.settings.max_shrink_percent == UNLIMITED_PERCENT:
+            return known
+        return with_missing_verdicts(known, self._is_empty)
 
-    def own_entries(self) -> list[BackupEntry]:
+    def _is_empty(self, entry: BackupEntry) -> bool:
+        manifest = self.intact_manifest(entry)
+        return manifest is not None and not manifest.keys
+
+    def own_entries(self, known: list[BackupEntry] | None = None) -> list[BackupEntry]:
         """The backups of this very stack, without those of others of its name that use the repository too.
 
         Earlier releases noted no owner. Their backups are this stack's own, unless its key came from another machine.
         """
         unowned = () if self.home.status().get(IMPORTED) else ("",)
-        return made_by((self.owner, *unowned), self.entries())
+        return made_by((self.owner, *unowned), self.entries() if known is None else known)
 
     def find(self, name: str) -> BackupEntry:
-        """A backup by its name. Raises InvalidInput when the `latest` is that of another stack, and this one has some, too."""
+        """A backup by its name. Raises InvalidInput when `latest` is ambiguous: the newest is suspect, or another stack's."""
         known = self.entries()
         found = find(known, name)
         own = [entry for entry in known if entry.owner == self.owner and entry.is_restorable]
@@ -78,7 +87,26 @@ class JobContext:
                 f"the latest backup {found.id} was made by another stack called {self.stack}, which uses the same repository; "
                 f"name the one that you mean. This stack's own latest is {own[-1].id}"
             )
+        if name == LATEST and found.is_suspect and (earlier := trusted(known, found.owner)):
+            raise InvalidInput(
+                f"the latest {explain_suspect(self.stack, found.id, self.suspicion(found))}. To restore the last trusted one: "
+                f"`redis-topologies restore --stack {self.stack} --from {earlier[0].id}`"
+            )
         return found
+
+    def suspicion(self, entry: BackupEntry) -> str:
+        """Why a backup is suspect; empty if it is not."""
+        if not entry.is_suspect:
+            return ""
+        manifest = self.intact_manifest(entry)
+        return (manifest.suspicion if manifest else None) or "it is far smaller than an earlier one"
+
+    def intact_manifest(self, entry: BackupEntry) -> Manifest | None:
+        """The manifest without its digest; None if it is damaged, which `damage` reports."""
+        try:
+            return self.manifest(replace(entry, digest=None))
+        except CheckFailed:
+            return None
 
     def manifest(self, entry: BackupEntry, uncached: Repository | None = None) -> Manifest | None:
         """The manifest of a backup, with its digest if there is one; None without a manifest. It is read from `uncached` if

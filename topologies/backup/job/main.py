@@ -12,8 +12,9 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from topologies.backup.docker_objects import FILES
@@ -43,6 +44,7 @@ from topologies.backup.repository.exported_key import export_key, import_key
 from topologies.backup.repository.home import BEGUN, BackupHome
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
+from topologies.backup.repository.suspect_backups import explain_suspect, shrinkage, trusted
 from topologies.backup.restore.exchange_files import discard, fetch, swap
 from topologies.byte_sizes import format_bytes
 from topologies.data.append_only_rewrite import rewrite_in_place
@@ -82,18 +84,34 @@ def _create(job: JobContext, access: Access) -> Manifest:
     else:
         remove_abandoned_locks(job)
     with ThreadPoolExecutor(1) as beside:
-        # Listing takes restic long, so it happens while the snapshots are taken, and only when the last run did not end well. A
-        # new home may belong to an old repository.
-        known = beside.submit(job.own_entries if home.status().get(BEGUN, True) else list)
+        # restic is slow to start, so the catalogue is read while the snapshots are taken.
+        known = beside.submit(job.entries)
+        judge = partial(_suspicion, job, beside.submit(lambda: _baseline(job, known.result())))
         home.note(**{BEGUN: True})
-        made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch)
-        home.note(last_success={"at": made.ended, "id": made.id}, last_failure=None, repository=job.settings.repository)
+        made = create_with_retry(access, job.settings, job.repository, home.next_id, job.report, job.watch, judge)
+        success = {"at": made.ended, "id": made.id, "suspicion": made.suspicion}
+        home.note(last_success=success, last_failure=None, repository=job.settings.repository)
+        if made.suspicion:
+            job.report(f"warning: {explain_suspect(job.stack, made.id, made.suspicion)}")
         try:
-            _remove_interrupted(job, interrupted_snapshots(known.result(), before))
+            _remove_interrupted(job, interrupted_snapshots(job.own_entries(known.result()), before))
             home.note(**{BEGUN: False})
         except ToolkitError as error:  # the backup is made, and the next run sweeps
             job.report(f"the snapshots of interrupted runs were not removed: {error}")
     return made
+
+
+def _baseline(job: JobContext, known: Sequence[BackupEntry]) -> Manifest | None:
+    """The backup that a new one is compared with."""
+    return next(filter(None, map(job.intact_manifest, trusted(known, job.owner))), None)
+
+
+def _suspicion(job: JobContext, baseline: Future[Manifest | None], made: Manifest) -> str:
+    try:
+        earlier = baseline.result()
+    except ToolkitError as error:  # trouble with old backups must not prevent a new one
+        return f"it could not be compared with earlier backups ({error})"
+    return shrinkage(made, earlier, job.settings.max_shrink_percent) if earlier else ""
 
 
 def interrupted_snapshots(known: Iterable[BackupEntry], before: str) -> list[str]:
@@ -136,6 +154,7 @@ def _summary(job: JobContext, entry: BackupEntry) -> BackupSummary:
         consistent=manifest.consistent,
         engine=f"{manifest.engine} {manifest.version}",
         topology=manifest.topology,
+        suspicion=job.suspicion(entry) or None,
     )
 
 
@@ -257,6 +276,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.Verify: maintenance.verify,
     protocol.Check: maintenance.check,
     protocol.Prune: maintenance.prune,
+    protocol.Accept: maintenance.accept,
     protocol.Record: do_record,
     protocol.LastRehearsal: do_last_rehearsal,
     protocol.StoreSecret: do_secret,

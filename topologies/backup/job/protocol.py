@@ -74,6 +74,7 @@ class BackupSummary:
     engine: str | None = None
     topology: str | None = None
     reason: str | None = None
+    suspicion: str | None = None
 
 
 @dataclass(frozen=True)
@@ -148,6 +149,14 @@ class Check(Request[list[BackupCheck]]):
 class Prune(Request[list[PruneDecision]]):
     is_background = locks_repository = True
     dry_run: bool
+
+
+@dataclass(frozen=True)
+class Accept(Request[str]):
+    """Trust a suspect backup. Returns its full name."""
+
+    locks_repository = True
+    backup: str
 
 
 @dataclass(frozen=True)

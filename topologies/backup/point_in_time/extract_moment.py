@@ -10,6 +10,7 @@ from topologies.backup.point_in_time.restore_plan import (
     NodeRestorePlan,
     StackRestorePlan,
     choose_archive,
+    other_archive_warnings,
     plan_stack,
     write_manifest,
 )
@@ -38,6 +39,9 @@ def extracted_moment(
     owner = choose_archive(known, backups.owner, at) if owner is None else owner
     if known and owner != backups.owner:
         report(f"reading the archive of another stack called {backups.stack} (owner {owner or 'unknown'})")
+    else:
+        for warning in other_archive_warnings(known, owner):
+            report(warning)
     plan = plan_stack(known.get(owner, []), at)
     bases = [f"{node.folder}/{node.base.name}" for node in plan.nodes]
     manifests = {f"{node.folder}/{AOF_MANIFEST}": write_manifest(node) for node in plan.nodes}

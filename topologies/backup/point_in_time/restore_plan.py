@@ -198,6 +198,16 @@ def choose_archive(known: Mapping[str, Sequence[NodeArchive]], own: str, moment:
     return next(iter(having or known), "")
 
 
+def other_archive_warnings(known: Mapping[str, Sequence[NodeArchive]], own: str) -> list[str]:
+    """A stack that replaces a lost machine archives its empty nodes from its first second. The data is in the other archive."""
+    return [
+        f"warning: this second comes from this stack's own archive. Another stack of this name has archived until "
+        f"{format_second(periods[-1][1])}; for its data, use `archive restore --at {periods[-1][1]} --owner {owner or repr('')}`"
+        for owner, archives in known.items()
+        if owner != own and (periods := restorable(archives))
+    ]
+
+
 def _has(possible: Iterable[tuple[int, int]], moment: int) -> bool:
     return any(low <= moment <= high for low, high in possible)
 

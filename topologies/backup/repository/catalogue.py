@@ -28,7 +28,8 @@ class BackupEntry:
 
     `verified` and `rehearsed` are the times of the last attempt if it passed, `refuted` is the time of the last verification
     if it failed. `manifest`, `digest` and `snapshots` are ids of entries. `owner` is the owner id of the stack; earlier
-    releases stored none.
+    releases stored none. `is_suspect`: it is far smaller than the one before, and nobody has accepted that; None without
+    a verdict (`suspect_backups.py`).
     """
 
     id: str
@@ -42,6 +43,7 @@ class BackupEntry:
     digest: str | None = None
     refuted: datetime | None = None
     owner: str = ""
+    is_suspect: bool | None = None
 
     @property
     def is_restorable(self) -> bool:
@@ -78,6 +80,7 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
         return found.time if found and found.tags.get("state") == state else None
 
     manifest, digest = last("manifest"), last("digest")
+    verdict = manifest.tags.get("suspect", "") if manifest else ""
     return BackupEntry(
         id=identity,
         stack=stack,
@@ -90,6 +93,7 @@ def _entry(identity: str, stack: str, group: list[RepositoryEntry]) -> BackupEnt
         digest=digest.id if digest else None,
         refuted=ended("verification", "failed"),
         owner=next((one.tags["owner"] for one in group if "owner" in one.tags), ""),
+        is_suspect=False if last("acceptance") else {"yes": True, "no": False}.get(verdict),
     )
 
 

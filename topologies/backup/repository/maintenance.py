@@ -1,4 +1,4 @@
-"""Verifies, checks and prunes backups."""
+"""Verifies, accepts, checks and prunes backups."""
 
 import hashlib
 import json
@@ -21,6 +21,7 @@ from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, m
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.retention import KEPT_AFTER_RESTORE, decide_retention
 from topologies.backup.repository.stale_locks import remove_abandoned_locks
+from topologies.backup.repository.suspect_backups import explain_suspect
 from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
 
@@ -65,8 +66,7 @@ def _verify_shard(job: JobContext, repository: Repository, manifest: Manifest, s
 
 
 def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: dict[str, Any]) -> None:
-    """Store the result of a verification or rehearsal in the catalogue. A failure is noted even if the repository accepts
-    nothing."""
+    """Store the result of an examination in the catalogue. A failure is noted even if the repository is unreachable."""
     note = {"id": entry.id, "state": state, "at": time.time(), **content}
     job.home.note(**{f"last_{kind}": note})
     tags = tags_of(job.stack, entry.id, kind, state=state)
@@ -75,6 +75,17 @@ def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: 
     except ToolkitError:
         if state == "passed":
             raise
+
+
+def accept(job: JobContext, request: protocol.Accept) -> str:
+    """Record that a backup is as small as it should be. Later ones are compared with it."""
+    with job.home.lock("accept"):
+        entry = job.find(request.backup)
+        remove_abandoned_locks(job)
+        record(job, entry, "acceptance", "passed", {})
+        if (last := job.home.status().get("last_success")) and last["id"] == entry.id:
+            job.home.note(last_success={**last, "suspicion": None})
+    return entry.id
 
 
 def prune(job: JobContext, request: protocol.Prune) -> list[PruneDecision]:
@@ -185,6 +196,8 @@ def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> Non
 def _newest(job: JobContext, complete: list[BackupEntry]) -> BackupCheck:
     if not complete:
         return BackupCheck("newest", False, "there is no complete backup", "redis-topologies backup create")
+    if suspicion := job.suspicion(complete[-1]):
+        return BackupCheck("newest", False, explain_suspect(job.stack, complete[-1].id, suspicion))
     now = datetime.now(UTC)
     if is_ahead(complete[-1].at, now):
         return BackupCheck(

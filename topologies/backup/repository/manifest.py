@@ -51,6 +51,8 @@ class Manifest(_Record):
     id: str
     state: State
     reason: str | None = None
+    suspicion: str | None = None
+    """Why data may have been missing when the backup was made."""
     stack: str
     topology: Topology
     engine: str

@@ -2,10 +2,11 @@
 
 The rules are restic's: the last backup of each hour, day, ISO week and month counts, for as many of these as have one. In
 addition the newest complete backup, the last verified one and those that were restored lately always stay. Damaged backups count
-for no rule, so that no good one is removed because of them, and stay until a newer one was verified.
+for no rule, so that no good one is removed because of them, and stay until a newer one was verified. Suspect backups
+displace none either: the rules are applied once with them and once without.
 """
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
 
@@ -41,15 +42,14 @@ def decide_retention(
     are the names of damaged ones, `restored` of those that were restored lately."""
     known = sorted(entries, key=lambda entry: entry.id)
     complete = [entry for entry in known if entry.is_restorable and entry.id not in damaged]
+    trusted = [entry for entry in complete if not entry.is_suspect]
     kept: dict[str, list[str]] = {entry.id: [] for entry in known}
-    for number, entry in enumerate(reversed(complete[-retention.last :]), start=1):
-        kept[entry.id].append(f"last {number} of {retention.last}")
-    for name, period in _PERIODS:
-        for entry in _last_of_each(complete, period, zone, getattr(retention, name)):
-            kept[entry.id].append(name)
-    for entry in _window(complete, now - timedelta(hours=retention.window_hours)) if retention.window_hours else ():
-        kept[entry.id].append(f"window of {retention.window_hours} h")
-    if verified := last_verified(complete):
+    for entry, rule in _kept_by_rules(trusted, retention, zone, now):
+        kept[entry.id].append(rule)
+    for entry, rule in _kept_by_rules(complete, retention, zone, now):
+        if entry.is_suspect:
+            kept[entry.id].append(f"{rule} (suspect)")
+    if verified := last_verified(trusted):
         kept[verified.id].append("last verified")
     for entry in complete:
         if entry.id in restored:
@@ -61,6 +61,18 @@ def decide_retention(
         _decide_damaged(entry, verified) if entry.id in damaged_complete else _decide(entry, kept[entry.id], failed[-1:])
         for entry in known
     ]
+
+
+def _kept_by_rules(
+    complete: Sequence[BackupEntry], retention: Retention, zone: tzinfo, now: datetime
+) -> Iterator[tuple[BackupEntry, str]]:
+    for number, entry in enumerate(reversed(complete[-retention.last :]), start=1):
+        yield entry, f"last {number} of {retention.last}"
+    for name, period in _PERIODS:
+        for entry in _last_of_each(complete, period, zone, getattr(retention, name)):
+            yield entry, name
+    for entry in _window(complete, now - timedelta(hours=retention.window_hours)) if retention.window_hours else ():
+        yield entry, f"window of {retention.window_hours} h"
 
 
 def last_verified(complete: Iterable[BackupEntry]) -> BackupEntry | None:

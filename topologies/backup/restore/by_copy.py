@@ -40,7 +40,7 @@ def copy_into_closed_stack(
 ) -> CopyResult:  # fmt: skip
     """Copy `contents` into a stack while applications are locked out; `name` tells them apart from what else is restored.
 
-    `within_up`: `pulumi up` is what restores. Raises what `copy_into_stack` and `restoring` raise.
+    `within_up`: the caller is `pulumi up`. Raises Busy while a conflicting command runs, and what `copy_into_stack` raises.
     """
     containers, nodes = Containers(access.inventory), access.inventory.data_nodes
     with (

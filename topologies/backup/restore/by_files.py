@@ -95,7 +95,7 @@ def restore_by_files(
 
     With `shard`, only that shard of the stack is restored, and the others go on serving. `within_up`: `pulumi up` restores.
     Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
-    backup does not fit or is damaged, and what `restoring` raises.
+    backup does not fit or is damaged, Busy while a conflicting command runs.
     """
     if access.inventory.is_on_hosts:
         raise FilesDoNotFit("the volumes of the nodes are on several machines")

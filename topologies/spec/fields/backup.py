@@ -175,6 +175,12 @@ class BackupSettings(_Section):
         None,
         description="read limit per second for all shards together, for example `40mb`; default: no limit",
     )
+    max_shrink_percent: int = Field(
+        50,
+        ge=1,
+        le=100,
+        description="a backup that has shrunk by more is suspect, and displaces no earlier one; 100 turns the check off",
+    )
     point_in_time: bool = Field(
         False, description="archive every write continuously, so that any second can be restored; needs append-only files"
     )
@@ -192,5 +198,5 @@ class BackupSettings(_Section):
 
     @property
     def zone(self) -> ZoneInfo:
-        """By the rules of this machine; in containers, `Session.zone` has those of the machine that declared it."""
+        """By the rules of this machine; in containers, `JobContext.zone` has those of the machine that declared it."""
         return time_zone(self.time_zone)

@@ -9,7 +9,14 @@ import pytest
 from tests.unit.backup.point_in_time.test_archive import ARCHIVE, HIGH, LOW
 from tests.unit.backup.point_in_time.test_upload import Place
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository, owners, unowned_entries
-from topologies.backup.point_in_time.restore_plan import OutsideArchive, RoleRecord, choose_archive, plan_stack, restorable
+from topologies.backup.point_in_time.restore_plan import (
+    OutsideArchive,
+    RoleRecord,
+    choose_archive,
+    other_archive_warnings,
+    plan_stack,
+    restorable,
+)
 from topologies.backup.repository.restic import RepositoryEntry
 from topologies.errors import CheckFailed, InvalidInput
 
@@ -110,3 +117,9 @@ def test_a_second_that_the_own_archive_refuses_is_not_taken_from_another_machine
     failover = replace(ARCHIVE, looks=(RoleRecord(90.0, True), RoleRecord(200.0, False), RoleRecord(205.0, True)))
     trial = replace(ARCHIVE, covered=900.0)
     assert choose_archive({"ours": [failover], "trial": [trial]}, "ours", moment) == "ours"
+
+
+def test_a_new_machine_that_restores_its_own_empty_second_is_told_where_the_data_is() -> None:
+    archive = replace(ARCHIVE, looks=(RoleRecord(90.0, True),))
+    [warning] = other_archive_warnings({"ours": [archive], "gone": [archive], "never stored": []}, "ours")
+    assert f"--at {restorable([archive])[-1][1]} --owner gone" in warning
