@@ -1,8 +1,4 @@
-"""Points in time: which seconds can be restored, and a stack as it was at one of them. The backup agent archives them.
-
-usage: redis-topologies archive ranges --stack S
-       redis-topologies archive restore --stack S --at TIME [--to T] [--replace] [--owner ID]
-"""
+"""Points in time: which seconds can be restored, and a stack as it was at one of them. The backup agent archives them."""
 
 from datetime import UTC, datetime
 from typing import Annotated
@@ -16,6 +12,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling
 from topologies.errors import UsageError
+from topologies.hosts.state_guard import current_access
 
 app = new_app(help=__doc__)
 
@@ -73,7 +70,7 @@ def restore(
     It is closed to applications until its digest was found the same.
     """
     second = second_of(at)
-    target = (stack.project.stack(to) if to else stack).access()
+    target = current_access(stack.project.stack(to) if to else stack)
     with (
         telling() as (say, watch),
         extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),
