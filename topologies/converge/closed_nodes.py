@@ -5,6 +5,7 @@ running server is marked before its next start is closed, and opened after that.
 """
 
 import contextlib
+import logging
 from collections.abc import Callable, Collection, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -36,6 +37,8 @@ CLOSE_VOLUME = (
     f'umask 077; printf "%s\\n" "$BACKUP" > {FOLDER}/{FILE} && chown "$(stat -c %u:%g {FOLDER})" {FOLDER}/{FILE}'
 )
 """Refuses a volume with data, which may be the last copy."""
+
+log = logging.getLogger(__name__)
 
 
 def close_empty_volume(client: Any, image: str, volume: str, backup: str) -> str | None:
@@ -145,8 +148,10 @@ def reopen_nodes(access: Access, containers: Containers, nodes: Collection[NodeE
     """Undo a closing before any data was changed, on every node that can be reached."""
 
     def reopen(node: NodeEntry) -> None:
-        with contextlib.suppress(ToolkitError):
+        try:
             open_nodes(access, containers, [node])
+        except ToolkitError as error:  # the caller is raising the first error, and `status` names closed nodes
+            log.info("%s stays closed to applications: %s", node.name, error)
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(reopen, nodes))
@@ -175,9 +180,11 @@ def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        with contextlib.suppress(ToolkitError):
+        try:
             if (observation := observe(access)).closed_nodes:
                 report(closed_reason(observation))
+        except ToolkitError as error:
+            report(f"nodes may still be closed to applications ({error}); see `redis-topologies status`")
         raise
 
 

@@ -35,7 +35,7 @@ from topologies.data.scratch_log import explain_exit, require_no_failed_commands
 from topologies.data.slot_deletions import delete_command
 from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
-from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container
+from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
 from topologies.servers.connect import is_redis_at, open_client
 from topologies.servers.node_connections import Refused
@@ -204,8 +204,7 @@ def scratch_server(
                 session.ask(*delete_command(uncovered([content.slots])))
         yield scratch
     finally:
-        with contextlib.suppress(DockerException):
-            container.remove(force=True, v=True)
+        remove_container(container)
         engine.close()
 
 

@@ -121,7 +121,7 @@ def foresee_stack_problems(source: Source, access: Access) -> Iterator[str]:
 def _require_movable(source: Source, access: Access, say: Report) -> None:
     """Everything that can be checked before the source is read. `plan` foresees the same (obstacles.py)."""
     _require_other_servers(source, access, _present_targets(access, say))
-    require_same_time(source, stack_as_source(access))
+    require_same_time(source, stack_as_source(access), report=say)
     engine = access.inventory.engine
     require_no_obstacle(source, engine.name, engine.version, stack_as_source(access))
     if source.engine == engine.name and source.version_number > version_key(engine.version):

@@ -321,7 +321,7 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
         steps.open_target()
         seconds = time.monotonic() - began
         writes.resume()
-        writes.disconnect_clients()
+        writes.disconnect_clients(say)
         return Switch(seconds, reached, compared, compared_keys, last_keys, *left_out)
 
 

@@ -20,6 +20,7 @@ from topologies.data.copy.snapshot_requirements import server_fields
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.notifications import PROBE, Events, require_notifications
+from topologies.migration.obstacles import require_no_functions
 from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, find_relays, start_relays
 from topologies.migration.source import Source
 from topologies.migration.source_facts import count_calls
@@ -96,6 +97,8 @@ class KeyFollower:
     def _raise_problem(self) -> None:
         if isinstance(self._problem, Refused):
             raise CheckFailed(f"a key of {self._name} cannot be copied: {self._problem}")
+        if isinstance(self._problem, CheckFailed):
+            raise self._problem
         if self._problem is not None:
             raise Unreachable(f"the changes of {self._name} cannot be followed any more: {self._problem}; run the command again")
 
@@ -204,8 +207,9 @@ class KeyFollower:
     def _copy_functions(self) -> None:
         try:
             found = self._source.ask("FUNCTION", "DUMP")
-        except Refused:
-            return  # Redis before 7.0 has none
+        except Refused as error:
+            require_no_functions(self._source, self._name, error)
+            return
         if found != self._functions:
             self._writes += bool(self._functions)
             self._mirror.ask("FUNCTION", "RESTORE", found, "FLUSH")

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from itertools import islice
 from typing import Any
 
@@ -15,6 +15,7 @@ from topologies.migration.source import Source
 from topologies.migration.source_facts import VECTOR_SETS, SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
 from topologies.migration.source_server import SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import OLDEST
+from topologies.progress import Report
 from topologies.servers.capacity import Capacity
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, items
@@ -70,10 +71,14 @@ def _keys_of_other_types(source: Source, types: Collection[bytes]) -> Iterator[t
 def _streams_with_released_entries(source: Source) -> Iterator[tuple[SourceServer, str]]:
     for server, connection, names in _scan(source, "TYPE", "stream"):
         for name in names:
-            with suppress(Refused):  # it is gone
+            try:
                 stream = connection.ask("XINFO", "STREAM", name, "FULL", "COUNT", 1)
-                if any(_field(group, b"nacked-count") for group in _field(stream, b"groups")):
-                    yield server, name.decode(errors="backslashreplace")
+            except Refused as error:
+                if connection.ask("TYPE", name) != b"stream":  # deleted since the scan
+                    continue
+                raise CheckFailed(f"the streams on {server} cannot be checked ({error}): allow XINFO for this login") from None
+            if any(_field(group, b"nacked-count") for group in _field(stream, b"groups")):
+                yield server, name.decode(errors="backslashreplace")
 
 
 def _field(flat: Sequence[Any], name: bytes) -> Any:
@@ -96,16 +101,21 @@ def _scan(source: Source, *options: str) -> Iterator[tuple[SourceServer, Scratch
 # ---- clocks -----------------------------------------------------------------------------------------------------------------
 
 
-def require_same_time(*sides: Source) -> None:
+def require_same_time(*sides: Source, report: Report = lambda _: None) -> None:
     """Raises CheckFailed when keys expire and clocks differ. Expiries are copied as points in time, so keys would go early."""
     clocks, has_expiry = {"this machine": (0.0, 0.0)}, False
+    unread = []
     for side in sides:
         for server in side.primaries:
             with SourceConnection(server, side.login) as connection:
                 keyspace = connection.info("keyspace")
                 has_expiry |= count_in_keyspace(keyspace, "expires") + count_expiring_hashes(keyspace) > 0
-                with suppress(Refused):  # the login may not ask for the time
+                try:
                     clocks[str(server)] = _read_clock(connection)
+                except Refused:
+                    unread.append(str(server))
+    if has_expiry and unread:
+        report(f"TIME is refused on {', '.join(unread)}: check the clock there yourself, or keys may expire at the wrong time")
     if has_expiry and (problem := clock_problem(clocks)):
         raise CheckFailed(problem)
 
@@ -138,8 +148,7 @@ def foresee_refusals(source: Source, facts: SourceFacts, spec: Spec) -> Iterator
     with_modules = facts.modules - {VECTOR_SETS} <= BUNDLED_MODULES if declared is None else bool(declared)
     yield from _data_obstacles(source, facts, target, with_modules)
     yield from _failure(lambda: require_same_time(source))
-    if problem := library_conflict(_libraries(source)):
-        yield problem
+    yield from _failure(lambda: _require_movable_libraries(source))
     if not _accepts_replica(source):
         yield from _failure(lambda: require_notifications(source))
 
@@ -173,10 +182,25 @@ def _failure(check: Callable[[], object]) -> Iterator[str]:
         yield str(error)
 
 
+def _require_movable_libraries(source: Source) -> None:
+    if problem := library_conflict(_libraries(source)):
+        raise CheckFailed(problem)
+
+
+def require_no_functions(connection: ScratchConnection, server: str, refusal: Refused) -> None:
+    """Raises CheckFailed if a server that refuses FUNCTION has libraries. Redis before 7.0 has neither."""
+    if int(info_fields(bytes(connection.ask("INFO", "memory")).decode()).get("number_of_libraries", 0)):
+        raise CheckFailed(f"the functions on {server} cannot be read ({refusal}): allow FUNCTION LIST and DUMP for this login")
+
+
 def _libraries(source: Source) -> Iterator[tuple[bytes, bytes, frozenset[bytes]]]:
     for server in source.primaries:
-        with closing(binary_connection(server, source.login)) as connection, suppress(Refused):  # Redis before 7.0 has none
-            yield from read_libraries(connection)
+        with closing(binary_connection(server, source.login)) as connection:
+            try:
+                yield from read_libraries(connection)
+            except Refused as error:
+                if not _accepts_replica(source):  # else they come with the snapshot, and `run` checks them there
+                    require_no_functions(connection, str(server), error)
 
 
 def _accepts_replica(source: Source) -> bool:

@@ -1,8 +1,10 @@
 """Stops writes on the servers that applications use: for a moment, and for good after the cut-over."""
 
 import contextlib
+import logging
 import re
 import secrets
+import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
@@ -11,6 +13,7 @@ from dataclasses import replace
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection
+from topologies.progress import Report
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import items, keys_by_database, text
 
@@ -23,6 +26,8 @@ OWN_USER = "redis-topologies-migration"
 NO_WRITES = "-@write"
 SELECTOR = re.compile(r" \((.*?)\)(?= |$)")
 """Further rules of a user in ACL LIST, each of which allows commands by itself."""
+
+log = logging.getLogger(__name__)
 
 
 def without_writes(line: str) -> list[str]:
@@ -89,10 +94,19 @@ class SourceWrites:
         list(self._pool.map(lambda name: self._connections[name].ask("CLIENT", "PAUSE", PAUSE_MS, "WRITE"), self._primaries))
 
     def resume(self) -> None:
-        """Let writes pass again. Raises nothing."""
-        for name in self._primaries:
-            with contextlib.suppress(ToolkitError):
-                self._connections[name].ask("CLIENT", "UNPAUSE")
+        """Let writes pass again. Raises nothing: the pause also ends by itself."""
+        for name, error in self._ask_each(self._primaries, "CLIENT", "UNPAUSE").items():
+            log.info("writes on %s wait for up to %d ms: %s", name, PAUSE_MS, error)
+
+    def _ask_each(self, names: Iterable[str], *command: str) -> dict[str, ToolkitError]:
+        """Send a command to all of these servers, even if some fail; returns their errors."""
+        errors = {}
+        for name in names:
+            try:
+                self._connections[name].ask(*command)
+            except ToolkitError as error:
+                errors[name] = error
+        return errors
 
     def offsets(self) -> list[int]:
         """Where the stream of changes of each primary ends."""
@@ -143,27 +157,36 @@ class SourceWrites:
 
         list(self._pool.map(change, self._connections))
 
-    def disconnect_clients(self) -> None:
-        """Close the connections of applications, so that they connect anew. Raises nothing."""
-        for name in self._primaries:
-            with contextlib.suppress(ToolkitError):
-                self._connections[name].ask("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+    def disconnect_clients(self, report: Report) -> None:
+        """Close the connections of applications, so that they reconnect. Raises nothing: the writes have moved already."""
+        for name, error in self._ask_each(self._primaries, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").items():
+            report(f"the clients of {name} were not disconnected ({error}): they read outdated data until they reconnect")
 
     @contextmanager
     def own_user(self, login: Login) -> Iterator[Login]:
-        """A user who may write while all others may not."""
+        """A user who may write while all others may not. Raises Unreachable when it cannot be deleted afterwards."""
         if self.are_stopped:
             yield login
             return
         own = replace(login, user=OWN_USER, password=secrets.token_urlsafe(24))
+        asked = []
         try:
-            for server in self._connections.values():
+            for name, server in self._connections.items():
+                asked.append(name)  # first, because the reply may get lost
                 server.ask("ACL", "SETUSER", OWN_USER, "reset", "on", f">{own.password}", "~*", "&*", "+@all")
             yield own
         finally:
-            for server in self._connections.values():
-                with contextlib.suppress(ToolkitError):
-                    server.ask("ACL", "DELUSER", OWN_USER)
+            self._delete_own_user(asked, sys.exception())
+
+    def _delete_own_user(self, names: Iterable[str], earlier: BaseException | None) -> None:
+        delete = ("ACL", "DELUSER", OWN_USER)
+        failed = self._ask_each(names, *delete)
+        if left := self._ask_each(failed, *delete):  # the server may have closed an idle connection; this opens a new one
+            where = ", ".join(f"{name} ({error})" for name, error in left.items())
+            raise Unreachable(
+                f"the user {OWN_USER}, who has all rights, may be left on {where}: run `{' '.join(delete)}` there, then the "
+                "same command again" + (f". Before that: {earlier}" if isinstance(earlier, Exception) else "")
+            )
 
 
 def _may_write(server: SourceConnection, line: str) -> bool:
@@ -195,7 +218,7 @@ def source_writes(
         connections = {str(server): stack.enter_context(SourceConnection(server, source.login)) for server in source.primaries}
         histories = {connection.info("replication").get("master_replid") for connection in connections.values()} - {None}
         for replica in (server for server in source.servers if not server.is_primary):
-            with contextlib.suppress(Unreachable, Refused):
+            with contextlib.suppress(Unreachable, Refused):  # `left_out` names it
                 connection = stack.enter_context(SourceConnection(replica, source.login))
                 fields = connection.info()
                 # Behind a forwarded port or NAT, the address that the source reports may lead to a stranger.

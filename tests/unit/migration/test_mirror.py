@@ -3,12 +3,14 @@
 import socket
 import threading
 from collections.abc import Sequence
+from contextlib import closing
 from queue import Empty, SimpleQueue
 from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 
+from topologies.errors import CheckFailed
 from topologies.migration import mirror
 from topologies.migration.mirror import KeyFollower, Mirror
 from topologies.migration.notifications import Events
@@ -18,6 +20,7 @@ from topologies.migration.source_flows import Flows
 from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.target import Target
 from topologies.servers.connect import open_client
+from topologies.servers.node_connections import Refused
 
 
 class Server:
@@ -188,3 +191,20 @@ def test_flows_follow_while_a_new_process_reads_all_keys_again() -> None:
     flows.flows = [cast(Flow, flow)]
     assert flows.open()
     assert len(followed) == 3
+
+
+def test_functions_that_the_login_cannot_read_are_not_left_behind_silently(monkeypatch: pytest.MonkeyPatch) -> None:
+    class Restricted(Server):
+        libraries = 0
+
+        def ask(self, *command: Any) -> Any:
+            if command[0] == "FUNCTION":
+                raise Refused("NOPERM")
+            return b"number_of_libraries:%d" % self.libraries if command == ("INFO", "memory") else super().ask(*command)
+
+    source = Restricted()
+    with closing(follow(monkeypatch, source, Server(), Reported(None))) as follower:
+        follower.settle(10)
+        source.libraries = 1
+        with pytest.raises(CheckFailed, match="allow FUNCTION"):
+            follower.settle(10)

@@ -5,7 +5,8 @@ from typing import cast
 
 import pytest
 
-from topologies.migration.source_server import SourceConnection
+from topologies.errors import CheckFailed, Unreachable
+from topologies.migration.source_server import Login, SourceConnection
 from topologies.migration.source_writes import OWN_USER, SourceWrites, without_writes
 
 
@@ -77,3 +78,29 @@ def test_users_who_may_write_again_are_noticed_whatever_else_has_changed(present
     found = SourceWrites({"10.0.0.5:6379": cast(SourceConnection, server)}, ["10.0.0.5:6379"], are_stopped=False).read_writers()
     assert found == {"10.0.0.5:6379": writers}
     assert {**server.rules, OWN_USER: None} == {**before, OWN_USER: None}
+
+
+class Failing(Users):
+    def __init__(self, subcommand, times):
+        super().__init__()
+        self.subcommand, self.times = subcommand, times
+
+    def ask(self, *words):
+        if words[1] == self.subcommand and self.times:
+            self.times -= 1
+            raise Unreachable("reset")
+        return super().ask(*words)
+
+
+def test_a_user_that_cannot_be_deleted_is_named_and_hides_no_earlier_error():
+    servers = {"gone": Failing("DELUSER", 2), "idle": Failing("DELUSER", 1), "sound": Users()}
+    said = rf"left on gone \(reset\): run `ACL DELUSER {OWN_USER}`.*the copy differs"
+    with pytest.raises(Unreachable, match=said), SourceWrites(servers, ["gone"], are_stopped=False).own_user(Login()):
+        raise CheckFailed("the copy differs")
+    assert [name for name, server in servers.items() if OWN_USER in server.rules] == ["gone"]
+
+
+def test_clients_that_stay_connected_to_the_source_are_reported():
+    said = []
+    SourceWrites({"a": Failing("KILL", 1), "b": Users()}, ["a", "b"], are_stopped=False).disconnect_clients(said.append)
+    assert [line.partition(":")[0] for line in said] == ["the clients of a were not disconnected (reset)"]
