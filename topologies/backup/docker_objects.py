@@ -10,6 +10,8 @@ HOME = Path("/backup")
 LOCAL = "/repository"
 FILES = Path("/files")
 """In a job that writes files for scratch servers: the volume for them."""
+FOREIGN_FILE_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER")
+"""What root needs to write among another user's files: on the volume of a server, or in a folder of the Docker host."""
 
 
 def agent_container(stack: str) -> str:
@@ -35,4 +37,4 @@ def repository_mount(stack: str, settings: BackupSettings) -> str | None:
     """The volume or folder that is mounted as the repository; None for a remote one."""
     if settings.is_remote:
         return None
-    return settings.repository if settings.repository.startswith("/") else repository_volume(stack)
+    return settings.repository if settings.is_folder else repository_volume(stack)

@@ -6,7 +6,15 @@ from dataclasses import replace
 import pulumi
 import pulumi_docker as docker
 
-from topologies.backup.docker_objects import HOME, LABEL, LOCAL, archive_volume, home_volume, repository_mount
+from topologies.backup.docker_objects import (
+    FOREIGN_FILE_CAPABILITIES,
+    HOME,
+    LABEL,
+    LOCAL,
+    archive_volume,
+    home_volume,
+    repository_mount,
+)
 from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NODES
 from topologies.hosts.container import DEFAULT_NETWORK, ROOT, TEMPORARY, ContainerDescription, HealthCheck, Mount, Port
@@ -52,7 +60,7 @@ def backup_agent(
     guard: pulumi.Resource,
     parent: pulumi.Resource,
 ) -> docker.Container:
-    """The agent runs as root without capabilities, so it can use its own volumes and nothing else. They are not Pulumi resources.
+    """The agent runs as root, with capabilities only where it uses another user's files. Its volumes are not Pulumi resources.
 
     Docker chooses its host name: restic writes that into its locks, and another stack's agent may use the same repository.
     An agent for point-in-time recovery also reads the nodes' volumes, whose files belong to the server's user.
@@ -88,7 +96,7 @@ def _description(plan: Plan, config_volume: str) -> ContainerDescription:
         name=container_name(plan),
         environment={"HOME": TEMPORARY},
         user=ROOT,
-        capabilities=READ_NODE_FILES if settings.point_in_time else (),
+        capabilities=FOREIGN_FILE_CAPABILITIES if settings.is_folder else READ_NODE_FILES if settings.point_in_time else (),
         mounts=mounts,
         network=DEFAULT_NETWORK if is_apart else plan.network,
         address=None if is_apart else address(plan),

@@ -74,7 +74,8 @@ def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, 
 
     def create(repository: str) -> None:
         job = SimpleNamespace(
-            access=lambda: None, home=home, report=lambda _: None, watch=None, entries=list, own_entries=list, owner="", stack="shop",
+            access=lambda: None, home=home, report=lambda _: None, watch=None, entries=list, own_entries=list,
+            owner="", stack="shop",
             settings=BackupSettings(repository=repository), repository=SimpleNamespace(init=lambda: done.append(repository)),
         )  # fmt: skip
         container_job.do_create(cast(JobContext, job), Create())

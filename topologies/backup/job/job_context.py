@@ -3,10 +3,12 @@
 import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from pathlib import Path
 
 from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.protocol import JobSetup, Watch
 from topologies.backup.repository.catalogue import LATEST, MANIFEST_FILE, BackupEntry, entries, find, made_by
+from topologies.backup.repository.folder_owner import give_to_owner
 from topologies.backup.repository.home import CA_FILE, IMPORTED, BackupHome
 from topologies.backup.repository.manifest import Manifest, missing_snapshots
 from topologies.backup.repository.restic import Repository
@@ -34,7 +36,16 @@ class JobContext:
         if self.settings.ca:
             ca_file = self.home.folder / CA_FILE
             self.home.write(CA_FILE, self.settings.ca)
-        return Repository(location, self.home.password_file, self.home.folder / cache, self.home.secrets, ca_file)
+        home = self.home
+        return Repository(location, home.password_file, home.folder / cache, home.secrets, ca_file, self._give_to_owner)
+
+    def _give_to_owner(self) -> None:
+        if not self.settings.is_folder:
+            return
+        try:
+            give_to_owner(Path(LOCAL))
+        except OSError as error:  # the backup itself is sound
+            self.report(f"warning: the owner of {self.settings.repository} cannot read all of its files: {error}")
 
     def access(self) -> Access:
         """The running stack; raises Unreachable when it is not up."""

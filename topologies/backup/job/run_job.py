@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 from pydantic import TypeAdapter
 
 from topologies.backup.docker_objects import (
+    FOREIGN_FILE_CAPABILITIES,
     HOME,
     LABEL,
     LOCAL,
@@ -57,8 +58,6 @@ log = logging.getLogger(__name__)
 JOB = "topologies.backup.job.main"
 JOB_OCTETS = (253, 254)
 """Last parts of the addresses of jobs. They are fixed, because Docker could choose the address of a node that is down."""
-VOLUME_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER")
-"""What a job needs to write to volumes that belong to the server's user."""
 SILENCE_SECONDS = 120.0
 """Longest silence of a job, which otherwise sends a heartbeat every 10 s: Docker may lose a container on a busy machine."""
 DOCKER_FAILED = 125
@@ -128,7 +127,7 @@ def job_description(backups: StackBackups, request: Request[Any], number: int) -
         name=f"redis-{stack}-backup-job-{number + 1}",
         environment={"HOME": TEMPORARY},
         user=ROOT,
-        capabilities=VOLUME_CAPABILITIES if backups.volumes else (),
+        capabilities=FOREIGN_FILE_CAPABILITIES if backups.volumes or backups.settings.is_folder else (),
         mounts=[Mount(volume, folder, writable=True) for folder, volume in volumes.items()],
         network=network,
         address=address,

@@ -64,14 +64,16 @@ class Repository:
 
     `secrets` returns further environment variables (object store, REST server) each time, because they may be stored later.
     `cache` is restic's cache folder. `ca_file` holds the certificates with which the server is checked, instead of the system's.
+    `after_write` is called after each command that may have created files, even if it failed.
     """
 
     def __init__(
         self, location: str, password_file: Path, cache: Path | None, secrets: Callable[[], Mapping[str, str]] = dict[str, str],
-        ca_file: Path | None = None,
+        ca_file: Path | None = None, after_write: Callable[[], None] = lambda: None,
     ) -> None:  # fmt: skip
         self.location = location
         self.ca_file = ca_file
+        self.after_write = after_write
         self._password_file, self._cache, self._secrets = password_file, cache, secrets
 
     def secret(self, name: str) -> str:
@@ -80,7 +82,7 @@ class Repository:
 
     def without_cache(self) -> "Repository":
         """The same repository without restic's cache, which would hide damage."""
-        return Repository(self.location, self._password_file, None, self._secrets, self.ca_file)
+        return Repository(self.location, self._password_file, None, self._secrets, self.ca_file, self.after_write)
 
     @property
     def _environment(self) -> dict[str, str]:
@@ -166,6 +168,9 @@ class Repository:
                 f"the repository at {self.location} did not answer within {seconds:g} s: "
                 f"{'; '.join(errors[-1:]) or 'it reported nothing'}; is its server running?"
             ) from None
+        finally:
+            if "--no-lock" not in arguments:
+                self.after_write()
         if result.returncode != 0:
             raise self.explain(result.returncode, result.stderr or result.stdout, arguments[0])
         return result.stdout
@@ -262,6 +267,11 @@ class Repository:
         is_away = any(mark in errors.lower() for mark in AWAY)
         if doing in ("check", "dump") and not is_away and any(mark in errors for mark in DAMAGE):
             return CheckFailed(f"the repository at {self.location} is damaged: {errors}")
+        if "permission denied" in errors.lower() and self.location.startswith("/"):
+            errors += (
+                ". With userns-remap, rootless Docker or NFS, a container's root is another user on the host: let that user "
+                "write to the folder, or set backup.repository to `volume`"
+            )
         return Unreachable(f"restic {doing} failed on the repository at {self.location}: {errors}")
 
 
@@ -331,6 +341,7 @@ class Upload:
             self._process.wait()
         for reader in self._readers:
             reader.join()
+        self._repository.after_write()
 
 
 def _errors_in(output: str) -> list[str]:

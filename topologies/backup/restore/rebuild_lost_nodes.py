@@ -98,7 +98,7 @@ def _create_closed_volume(client: Any, inventory: Inventory, node: NodeEntry, la
     is_new = _create_volume(client, node.volume, labels)
     if problem := close_empty_volume(client, inventory.engine.image, node.volume, backup):
         if is_new:
-            with contextlib.suppress(APIError):
+            with contextlib.suppress(APIError):  # it is empty, and the error below names it
                 client.volumes.get(node.volume).remove()
         raise CheckFailed(
             f"volume {node.volume} of {node.name} cannot be prepared: {problem}. If you need its data, run "

@@ -192,6 +192,10 @@ class BackupSettings(_Section):
         return self.repository.startswith(REMOTE)
 
     @property
+    def is_folder(self) -> bool:
+        return self.repository.startswith("/")
+
+    @property
     def needs_agent(self) -> bool:
         """Whether the stack needs a container that works by itself."""
         return self.schedule is not None or self.point_in_time
