@@ -13,6 +13,7 @@ from topologies.converge.cluster import decide_cluster
 from topologies.converge.encryption import switch_encryption
 from topologies.converge.functions import copy_functions
 from topologies.converge.logins import restore_logins_and_addresses, restore_users
+from topologies.converge.looping_replicas import LoopingReplicas
 from topologies.converge.parameters import settle_parameters
 from topologies.converge.replication import decide_replication
 from topologies.converge.restart_order import is_copying
@@ -103,7 +104,7 @@ def converge(
         changes, observation = reach_shape(fleet, access, report, seconds, gone)
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)
-        observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation)
+        observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation, report)
     await_endpoints(access, report)
     for problem in find_problems(observation, access.inventory):  # what only the user can settle
         if problem.kind == "closed" and _is_restored_next(observation, access.inventory):
@@ -118,10 +119,13 @@ def _is_restored_next(observation: Observation, inventory: Inventory) -> bool:
     return source is not None and {node.closed_for for node in observation.closed_nodes} == {backup_to_come(source.stack)}
 
 
-def _await_sound(fleet: Fleet, access: Access, observation: Observation) -> Observation:
+def _await_sound(fleet: Fleet, access: Access, observation: Observation, report: Report) -> Observation:
     """Wait until nothing is wrong with the nodes; what passes by itself gets its time. Raises CheckFailed with what is left."""
     inventory, quiet_since = access.inventory, time.monotonic()
+    looping = LoopingReplicas(fleet, inventory, report)
     while problems := _what_is_left(fleet, access, observation):
+        if failed := looping.check(observation):
+            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}")
         now = time.monotonic()
         if is_copying(observation):
             quiet_since = now
@@ -149,7 +153,7 @@ def reach_shape(
 ) -> tuple[list[str], Observation]:
     """Act until roles and views are as declared; returns what was changed, and the last observation.
 
-    While nodes are `away`, because their Docker host does not answer, that is all which is left to do and not to wait for.
+    While nodes are `away`, because their Docker host is down, it returns once only waits remain.
 
     Takes at most `seconds` (default: a minute and what the declared time-outs need), or 15 minutes while nodes load or copy data.
     Raises NotOurs when a server answers that is not of this stack, CheckFailed when data would be lost, a node cannot start or
@@ -159,6 +163,7 @@ def reach_shape(
     limit = default_seconds(inventory) if seconds is None else seconds
     started = time.monotonic()
     memory, overdue, silent_nodes = _Memory(), frozenset[str](), SilentNodes(inventory, report)
+    looping = LoopingReplicas(fleet, inventory, report)
     changes: list[str] = []
     refusals: list[str] = []
     while True:
@@ -179,7 +184,7 @@ def reach_shape(
         overdue = memory.update(step.waits, now, report)
         if now - started > (max(limit, BUSY_SECONDS) if is_copying(observation) and seconds is None else limit):
             raise _timed_out(observation, inventory, step, refusals, now - started)
-        if failed := silent_nodes.check(observation, ignored=away):
+        if failed := silent_nodes.check(observation, ignored=away) or looping.check(observation):
             raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}")
         _pause(now - started)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from topologies.converge.looping_replicas import LoopingReplicas
 from topologies.converge.restart_order import is_copying
 from topologies.converge.silent_nodes import SilentNodes
 from topologies.health.observation import Observation, look
@@ -26,10 +27,11 @@ def await_settled(
 ) -> tuple[Observation, str | None]:
     """Observe until `problem_of` finds no problem; returns the last observation, and the problem that is left after too long.
 
-    That is also when a node cannot start (other than `taken`, which is to be replaced). While data is copied it may take longer.
+    It gives up early when a replica loops, or a node other than `taken` cannot start. While data is copied, it waits longer.
     """
     inventory = containers.inventory
     silent_nodes = SilentNodes(inventory, report, connect=lambda _: containers)
+    looping = LoopingReplicas(fleet, inventory, report)
     quiet, whole = Wait("the nodes to settle", PATIENCE_SECONDS), Wait("the nodes to copy their data", COPY_SECONDS)
     while True:
         observation = look(fleet, inventory)
@@ -38,7 +40,7 @@ def await_settled(
             quiet.restart()
         if problem is None or not (quiet.left and whole.left):
             return observation, problem
-        if failed := silent_nodes.check(observation, ignored=[taken] if taken else []):
+        if failed := silent_nodes.check(observation, ignored=[taken] if taken else []) or looping.check(observation):
             return observation, failed
         quiet.pause(problem)
 

@@ -14,6 +14,7 @@ from topologies.health.drift import Drift, settings_drift
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import PlainProblem, Problem
 from topologies.health.problems import find_problems
+from topologies.health.sync_loops import with_sync_loops
 from topologies.health.verdict import StackVerdict, verdict
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
@@ -28,6 +29,7 @@ def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerd
     judged = with_causes(verdict(observation, inventory), observation, inventory)
     if not observation.answering:
         return judged
+    judged = with_sync_loops(judged, observation, inventory)
     of_containers = list(container_drift(inventory, [node.name for node in observation.answering]))
     problems = (
         *judged.problems,

@@ -141,6 +141,17 @@ and on (stack, shard) sum_over_time(redis_shard_without_primary{$own}[${recent}s
         "$node of stack $stack does not follow its primary, so it cannot replace it without loss", applies=has_replicas,
         during="restore",
     ),
+    # Backups count as full syncs, too, so a link must be down as well. Between two attempts it may be up for a moment.
+    Alert(
+        "RedisFullSyncLoop",
+        """\
+increase(redis_replica_resyncs_full{$own}[15m]) >= $syncs
+and on (stack, node) redis_node_role{$own, role="primary"}
+and on (stack, shard) avg_over_time(redis_node_link_up{$own}[1m]) < 0.75""",
+        "60", "warning",
+        "a replica copies $node of stack $stack again and again; usually replication.replica_buffer is too small",
+        applies=has_replicas, during="restore",
+    ),
     Alert(
         "RedisReplicationLag", "redis_connected_slave_lag_seconds{$own} > $lag", "15", "warning",
         "the replica at $slave_ip of stack $stack is $value s behind; a failover to it would lose these writes",
@@ -293,6 +304,7 @@ def limits(spec: Spec) -> dict[str, str]:
     values = {
         "restart": RESTART_SECONDS,
         "resync": RESTART_SECONDS + spec.memory.maxmemory // COPY_BYTES_PER_SECOND,
+        "syncs": spec.replica_count + 2,  # one for each replica is normal
         "outage": outage,
         "planned": planned,
         "recent": 2 * planned + 2,  # not longer, else two planned changes in a row look like a failure

@@ -21,6 +21,7 @@ BY_INFO_FIELD = {
     "used_memory": "redis_memory_used_bytes",
     "maxmemory": "redis_memory_max_bytes",
     "evicted_keys": "redis_evicted_keys_total",
+    "sync_full": "redis_replica_resyncs_full",
     "loading": "redis_loading_dump_file",
     "rdb_changes_since_last_save": "redis_rdb_changes_since_last_save",
     "rdb_last_bgsave_status": "redis_rdb_last_bgsave_status",

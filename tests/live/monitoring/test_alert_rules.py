@@ -95,6 +95,8 @@ REJECTED = f'redis_commands_rejected_calls_total{{{PRIMARY}, cmd="hset"}}'
 UNCOUNTED = {f'redis_errors_total{{{PRIMARY}, err="ERRORSTATS_DISABLED"}}': always(1), REJECTED: "0+3x599"}
 FULL = {f"redis_memory_used_bytes{{{PRIMARY}}}": always(257 * MIB)}
 NO_WRITE = {f"redis_rdb_changes_since_last_save{{{PRIMARY}}}": always(5)}
+FULL_SYNCS = {f"redis_replica_resyncs_full{{{PRIMARY}}}": "1x30 2x30 3x30 4x30 5x470"}
+FLAPPING = {f"redis_node_link_up{{{REPLICA}}}": "0x26 1x2 " * 20}
 HOST_A = 'stack="shop", docker_host="a"'
 ON_HOST_A = {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(1)}
 
@@ -117,6 +119,8 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", FAILED_OVER, 590, {"RedisNodeDown"}),
     ("cluster", {f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x9 stale"}, 60, {"RedisShardWithoutPrimary"}),
     ("cluster", {f"redis_node_link_up{{{REPLICA}}}": always(0)}, 100, {"RedisReplicaNotInSync"}),
+    ("cluster", FULL_SYNCS | FLAPPING, 200, {"RedisFullSyncLoop"}),
+    ("cluster", FULL_SYNCS, 200, set()),  # backups
     (
         "cluster",
         {LAG: always(30)},

@@ -31,7 +31,7 @@ SPEC = {
 }  # fmt: skip
 ELSEWHERE = {
     "RedisDiskAlmostFull", "RedisScriptBlocks", "RedisPrimaryLoading", "RedisConnectionsAlmostFull", "RedisMonitoringLockedOut",
-    "RedisMetricsMissing", "RedisAlertsUndelivered",
+    "RedisMetricsMissing", "RedisAlertsUndelivered", "RedisFullSyncLoop",
 }  # fmt: skip
 LONGEST_SECONDS = 240
 """An alert that waits for 2 minutes, and some scrapes, on a busy machine."""

@@ -1,0 +1,56 @@
+"""A replica whose output buffer overflows during every full sync."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+from tests.live.harness import deployed_stack
+from tests.live.ledger import fill, lost
+from topologies.health.examination import examine_now
+from topologies.servers.node_connections import node_client
+from topologies.waiting import Wait
+
+pytestmark = [pytest.mark.live]
+
+SPEC = {"topology": "replication", "replicas": 1, "replication": {"backlog": "1mb", "replica_buffer": "1mb"}}
+
+
+@contextmanager
+def overflowing(primary):
+    """A copy of 1,000 keys takes 4 s, during which 8 MB are written."""
+    stop = threading.Event()
+
+    def write():
+        for _ in range(300):
+            primary.set("large", b"x" * 2_000_000)
+            if stop.wait(1):
+                return
+
+    primary.config_set("rdb-key-save-delay", 4000)
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write)
+        try:
+            yield
+        finally:
+            stop.set()
+        writing.result()
+
+
+def test_the_loop_is_named_and_the_named_setting_ends_it(tmp_path, pytestconfig):
+    with deployed_stack("loop", SPEC, tmp_path, pytestconfig) as stack:
+        access = stack.access()
+        ledger = fill(access, "kept", 1000)
+        with node_client(access, access.inventory.node("node-1")) as primary, overflowing(primary):
+            wait = Wait("the loop to be named", 60, 1)
+            while "full-sync loop" not in (line := examine_now(access).line):
+                assert wait.pause(line), stack.script("logs").text
+            named = "node-2 is in a full-sync loop with node-1", "raise replication.replica_buffer"
+            stack.script("status").failed(10).says(*named)
+            stack.script("up").failed().says(*named)
+
+            stack.write_spec({**SPEC, "replication": {"backlog": "1mb", "replica_buffer": "128mb"}})
+            stack.script("up").ok()
+            stack.script("status").ok()
+        assert lost(access, ledger) == []

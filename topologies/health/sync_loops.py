@@ -1,0 +1,118 @@
+"""Names replicas whose full sync fails again and again, and the setting that ends it.
+
+In any one observation such a replica is merely copying. Only the logs have its attempts and why they ended: the counters of INFO
+also count backups and slow clients.
+"""
+
+import logging
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from topologies.byte_sizes import write_bytes
+from topologies.health.observation import Observation, lag_bytes
+from topologies.health.problem_types import UP, StackState
+from topologies.health.verdict import StackVerdict
+from topologies.hosts.node_logs import LogLine, NodeLogs
+from topologies.hosts.stack_engines import StackEngines
+from topologies.stack.inventory import Inventory, NodeEntry
+
+LOG_LINES = 500
+MIN_GAP_SECONDS, MAX_GAP_SECONDS = 60, 1800
+"""A loop is over when no attempt has failed for twice its period, within these limits."""
+OVERFLOW = "overcoming of output buffer limits"
+ATTEMPT = re.compile("Full resync from|PSYNC is not possible")
+FRESH_START = re.compile("sync: Finished with success|Ready to accept connections")
+WARNING = re.compile(r"^\d+:\w \d+ \w+ \d+ [\d:.]+ # (.*)")
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class SyncLoop:
+    """A `Problem`. `failed_at` is the Unix time of the last failure."""
+
+    kind = "sync_loop"
+    state = StackState.DEGRADED
+    replica: str
+    primary: str
+    failed_at: float
+    cause: str
+    remedy: str
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return (self.replica, self.primary)
+
+    @property
+    def text(self) -> str:
+        return f"{self.replica} is in a full-sync loop with {self.primary}: {self.cause}"
+
+
+def with_sync_loops(judged: StackVerdict, observation: Observation, inventory: Inventory) -> StackVerdict:
+    """Replace the broken link of each looping replica by its cause."""
+    loops = find_sync_loops(observation, inventory, StackEngines(inventory))
+    looping = {loop.replica for loop in loops}
+    others = [problem for problem in judged.problems if problem.kind != "link" or looping.isdisjoint(problem.nodes)]
+    worse = [problem for problem in others if problem.state != SyncLoop.state]
+    return (
+        replace(judged, problems=(*worse, *loops, *(problem for problem in others if problem not in worse))) if loops else judged
+    )
+
+
+def find_sync_loops(observation: Observation, inventory: Inventory, engines: StackEngines) -> list[SyncLoop]:
+    """Reads logs only for replicas that are out of sync."""
+    loops = []
+    for replica, primary in out_of_sync(observation, inventory):
+        lines, unread = NodeLogs(engines, (replica, primary), LOG_LINES).read()
+        if unread:
+            log.info("why %s is out of sync is unknown: %s", replica.name, unread)
+        if loop := loop_in(lines, replica, primary, inventory, observation.at):
+            loops.append(loop)
+    return loops
+
+
+def out_of_sync(observation: Observation, inventory: Inventory) -> Iterator[tuple[NodeEntry, NodeEntry]]:
+    """Replicas with their primaries. Between two attempts the link may be up, with a lag that nears the limit. Pure."""
+    answering = {node.name for node in observation.answering}
+    for node in observation.answering:
+        link = node.replication
+        if link and (primary := inventory.at(link.primary_address or "")) and primary.name in answering:
+            lag = lag_bytes(observation, inventory, node.name) or 0
+            if not link.link_up or lag > inventory.declared.replication.replica_buffer // 4:
+                yield inventory.node(node.name), primary
+
+
+def loop_in(
+    lines: Sequence[LogLine], replica: NodeEntry, primary: NodeEntry, inventory: Inventory, now: float
+) -> SyncLoop | None:
+    """The loop that the logs of both nodes show, if it still goes on. Pure."""
+    overflows = [line for line in lines if OVERFLOW in line.text and f" addr={replica.address}:" in line.text]
+    if failed_at := _last_if_recurring(overflows, now):
+        limit = write_bytes(inventory.declared.replication.replica_buffer)
+        cause = f"the writes during each copy overflow its output buffer (replication.replica_buffer is {limit})"
+        remedy = f"raise replication.replica_buffer in the spec, or write less; then {UP}"
+        return SyncLoop(replica.name, primary.name, failed_at, cause, remedy)
+    own = [line for line in lines if line.node == replica.name]
+    since = max((line.timestamp for line in own if FRESH_START.search(line.text)), default="")
+    retries = [line for line in own if line.timestamp > since and ATTEMPT.search(line.text)][1:]
+    if failed_at := _last_if_recurring(retries, now):
+        last_attempt = [line for line in lines if retries[-2].timestamp <= line.timestamp <= retries[-1].timestamp]
+        return SyncLoop(replica.name, primary.name, failed_at, *_cause_and_remedy(last_attempt))
+    return None
+
+
+def _cause_and_remedy(attempt: Sequence[LogLine]) -> tuple[str, str]:
+    warnings = [f'{line.node} logs "{match[1]}"' for line in attempt if (match := WARNING.match(line.text))]
+    if any(re.search("Timeout receiving|timedout replica", warning) for warning in warnings):
+        return "each copy stalls for longer than repl-timeout", f"raise parameters.repl-timeout in the spec; then {UP}"
+    return next(iter(warnings), "each copy breaks off"), "redis-topologies logs --stack {stack}"
+
+
+def _last_if_recurring(failures: Sequence[LogLine], now: float) -> float | None:
+    if len(failures) < 2:
+        return None
+    before, last = (datetime.fromisoformat(line.timestamp).timestamp() for line in failures[-2:])
+    gap = max(MIN_GAP_SECONDS, 2 * (last - before))
+    return last if now - last <= gap <= MAX_GAP_SECONDS else None
