@@ -3,10 +3,10 @@
 Every round decides anew, so an interrupted run is simply run again. Roles that the servers have taken over themselves are kept.
 """
 
-import time
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
+from topologies import real_time as time
 from topologies.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
 from topologies.converge.closed_nodes import align_replicas
 from topologies.converge.cluster import decide_cluster

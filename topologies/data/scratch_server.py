@@ -37,7 +37,7 @@ from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
-from topologies.servers.connect import is_redis_at, open_client
+from topologies.servers.connect import is_redis_at, open_client, take_connection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import uncovered
 from topologies.servers.timeouts import Timeouts
@@ -105,7 +105,7 @@ class ScratchConnection:
         self._client, self._name = client, name
         self.notes_database = notes_database
         try:
-            self._connection: Any = client.connection_pool.get_connection()
+            self._connection = take_connection(client)
         except redis.RedisError as error:
             raise self._unreachable(error) from None
         self.pipeline = Pipeline(self._connection, name)
