@@ -69,6 +69,7 @@ FIRST_WRITES = 100
 """Acknowledged before each command begins."""
 SMALL = {"memory.maxmemory": "64mb", "replication.backlog": "4mb", "backup.objectives.rpo_seconds": "3600",
          "backup.objectives.rto_seconds": "300", "backup.point_in_time": "true",
+         "backup.max_shrink_percent": "100",  # drills and restores of old backups shrink the data
          "backup.retention.last": "30", "parameters.auto-aof-rewrite-min-size": "4mb"}  # fmt: skip
 """Small and busy: append-only files are rewritten every few minutes, under the eyes of the archive."""
 

@@ -43,6 +43,8 @@ def test_an_empty_backup_displaces_no_good_one_in_a_users_folder(tmp_path, pytes
         stack.preview("--expect-no-changes").ok()
         agent.stop()
         stack.script("backup", "accept", empty).ok()
-        stack.script("backup", "prune").ok().says(f"{good} removed")
+        stack.script("backup", "show", "latest").ok().says(empty)
+        create(stack)
+        stack.script("backup", "prune").ok().says(f"{empty} removed")
         assert any((folder / "point-in-time" / "snapshots").iterdir())
         assert {path.stat().st_uid for path in folder.rglob("*")} == {USER}
