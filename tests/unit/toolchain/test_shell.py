@@ -3,6 +3,7 @@
 import os
 import pwd
 import re
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -21,6 +22,7 @@ SCRIPTS = sorted(
     ]
 )
 BASH = shutil.which("bash") or "/bin/bash"
+ENV_SH = shlex.quote(str(PROJECT_FOLDER / "env.sh"))
 SHOW = "PATH PULUMI_BACKEND_URL PULUMI_CONFIG_PASSPHRASE_FILE PULUMI_SKIP_UPDATE_CHECK PULUMI_HOME DOCKER_HOST"
 SHOW += " REDIS_TOPOLOGIES_EMPTY no_grpc_proxy"
 
@@ -29,7 +31,7 @@ def sourced(home: Path, before: str = "", **environment: str) -> dict[str, str]:
     """Variables as they are after `source env.sh` in a fresh shell whose home is `home`, in another folder."""
     show = "; ".join(f'printf "%s\\0" "{name}=${{{name}-}}"' for name in SHOW.split())
     answer = subprocess.run(
-        [BASH, "-euc", f"{before}\nsource {PROJECT_FOLDER}/env.sh\n{show}"],
+        [BASH, "-euc", f"{before}\nsource {ENV_SH}\n{show}"],
         cwd=home,
         env={"HOME": str(home), "PATH": "/usr/local/bin:/usr/bin:/bin", **environment},
         capture_output=True,
@@ -69,7 +71,7 @@ def test_env_gives_a_private_passphrase_and_a_local_backend(tmp_path: Path) -> N
 
 def test_env_fails_without_a_folder_to_write_to_and_still_names_a_local_backend() -> None:
     """Without a backend, Pulumi would use its cloud service."""
-    program = f"source {PROJECT_FOLDER}/env.sh; echo $? $PULUMI_BACKEND_URL"
+    program = f"source {ENV_SH}; echo $? $PULUMI_BACKEND_URL"
     answer = subprocess.run([BASH, "-c", program], env={"HOME": "/dev/null"}, capture_output=True, text=True, check=False)
     assert answer.stdout.startswith("1 file://")
     assert "set HOME to a folder where you can" in answer.stderr
@@ -77,14 +79,14 @@ def test_env_fails_without_a_folder_to_write_to_and_still_names_a_local_backend(
 
 def test_env_fails_in_a_plain_sh_that_cannot_know_where_it_lies(tmp_path: Path) -> None:
     """A script would go on with neither backend nor passphrase."""
-    program = f". {PROJECT_FOLDER}/env.sh; echo $?"
+    program = f". {ENV_SH}; echo $?"
     answer = subprocess.run(["sh", "-c", program], cwd=tmp_path, capture_output=True, text=True, check=False)
     expected = "0\n" if Path("/bin/sh").resolve().name == "bash" else "1\n"
     assert answer.stdout == expected
 
 
 def test_without_home_it_is_the_users_home_folder() -> None:
-    program = f"source {PROJECT_FOLDER}/env.sh; echo $HOME"
+    program = f"source {ENV_SH}; echo $HOME"
     environment = {"PULUMI_BACKEND_URL": "s3://states", "PULUMI_CONFIG_PASSPHRASE": ""}
     answer = subprocess.run([BASH, "-euc", program], env=environment, capture_output=True, text=True, check=True)
     assert answer.stdout.strip() == pwd.getpwuid(os.getuid()).pw_dir
@@ -96,7 +98,7 @@ def test_env_leaves_no_other_variable_behind(tmp_path: Path) -> None:
         [
             BASH,
             "-c",
-            f"before=$({names}); source {PROJECT_FOLDER}/env.sh; diff <(echo \"$before\") <({names} | grep -v '^before$')",
+            f"before=$({names}); source {ENV_SH}; diff <(echo \"$before\") <({names} | grep -v '^before$')",
         ],
         env={"HOME": str(tmp_path), "PATH": "/usr/local/bin:/usr/bin:/bin"},
         capture_output=True,
@@ -107,7 +109,7 @@ def test_env_leaves_no_other_variable_behind(tmp_path: Path) -> None:
 
 
 def test_two_shells_at_the_same_time_agree_on_one_passphrase(tmp_path: Path) -> None:
-    program = f"source {PROJECT_FOLDER}/env.sh; cat $PULUMI_CONFIG_PASSPHRASE_FILE"
+    program = f"source {ENV_SH}; cat $PULUMI_CONFIG_PASSPHRASE_FILE"
     environment = {"HOME": str(tmp_path), "PATH": "/usr/local/bin:/usr/bin:/bin"}
     shells = [subprocess.Popen([BASH, "-c", program], env=environment, stdout=subprocess.PIPE) for _ in range(6)]
     assert len({shell.communicate()[0] for shell in shells}) == 1
@@ -129,7 +131,7 @@ def test_env_makes_no_new_passphrase_for_stacks_that_exist(tmp_path: Path) -> No
 
 
 def test_env_keeps_pulumi_away_from_a_proxy(tmp_path: Path) -> None:
-    found = sourced(tmp_path, f"source {PROJECT_FOLDER}/env.sh", https_proxy="http://127.0.0.1:9", no_proxy="example.org")
+    found = sourced(tmp_path, f"source {ENV_SH}", https_proxy="http://127.0.0.1:9", no_proxy="example.org")
     assert found["no_grpc_proxy"] == "example.org,127.0.0.1,localhost"
 
 
@@ -143,7 +145,7 @@ def test_env_leaves_what_the_user_has_set(tmp_path: Path) -> None:
 
 def test_env_sourced_twice_does_not_make_the_path_longer(tmp_path: Path) -> None:
     once = sourced(tmp_path)["PATH"]
-    assert sourced(tmp_path, before=f"source {PROJECT_FOLDER}/env.sh")["PATH"] == once
+    assert sourced(tmp_path, before=f"source {ENV_SH}")["PATH"] == once
     assert once.split(":")[0] == f"{PROJECT_FOLDER}/.venv/bin"
 
 
