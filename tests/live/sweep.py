@@ -20,7 +20,8 @@ def forsaken(folder: Path = ROOT / ".stacks") -> list[Stack]:
     found = []
     for path in sorted(folder.glob(f"{PREFIX}*.note.json")):
         note = json.loads(path.read_text())
-        if process_mark(int(str(note["process"]).partition(":")[0])) != note["process"]:
+        mark = note["process"]  # None without /proc: the test may still be running
+        if mark and process_mark(int(mark.partition(":")[0])) != mark:
             found.append(Stack(note["name"], Path(note["folder"]), Path(note["spec"])))
     return found
 

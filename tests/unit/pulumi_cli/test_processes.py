@@ -25,6 +25,8 @@ from topologies.pulumi_cli.processes import (
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import PROJECT
 
+pytestmark = pytest.mark.skipif(not Path("/proc/self").exists(), reason="needs /proc")
+
 PLUGIN = "pulumi-resource-trial"
 
 
