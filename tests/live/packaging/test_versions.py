@@ -24,7 +24,7 @@ def test_from_a_git_url_with_the_lowest_versions_beside_celery(installation):
     for command in ("init --quiet", "add --all", "-c user.name=test -c user.email=test@example.org commit --message=package"):
         subprocess.run(["git", *command.split()], cwd=clone, check=True, stdout=subprocess.DEVNULL)
     give_to_user(clone)  # git refuses the repositories of others
-    follow_tutorial(new_user(installation, f"git+{clone.as_uri()}", "celery[redis]>=5.6", *lowest))
+    follow_tutorial(new_user(installation, f"git+{clone.as_uri()}", "celery[redis]==5.5.3", *lowest))
 
 
 @pytest.mark.may_skip
