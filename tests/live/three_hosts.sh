@@ -45,9 +45,20 @@ start() {
     done
 }
 
+connect() {
+    local space="rt$ENVIRONMENT-h$1" link="rt$ENVIRONMENT-vh$1"
+    ip netns add "$space"
+    ip link add "$link" type veth peer name eth0 address "02:00:00:00:02:0$1" netns "$space"
+    ip link set "$link" master "$BRIDGE" up
+    ip -n "$space" addr add "$(address "$1")/24" dev eth0
+    ip -n "$space" link set eth0 up
+    ip -n "$space" link set lo up
+    ip -n "$space" route add default via "$NET.1"
+}
+
 up() {
     mkdir -p "$1"
-    ip link add "$BRIDGE" type bridge  # fails when somebody else has such hosts on this machine
+    ip link add "$BRIDGE" address 02:00:00:00:00:01 type bridge  # fails when somebody else has such hosts on this machine
     touch "$1/is-ours"
     ip addr add "$NET.1/24" dev "$BRIDGE"
     ip link set "$BRIDGE" up
@@ -55,13 +66,7 @@ up() {
     certify "$1"
     local i
     for i in $NUMBERS; do
-        ip netns add "rt$ENVIRONMENT-h$i"
-        ip link add "rt$ENVIRONMENT-vh$i" type veth peer name eth0 netns "rt$ENVIRONMENT-h$i"
-        ip link set "rt$ENVIRONMENT-vh$i" master "$BRIDGE" up
-        ip -n "rt$ENVIRONMENT-h$i" addr add "$(address "$i")/24" dev eth0
-        ip -n "rt$ENVIRONMENT-h$i" link set eth0 up
-        ip -n "rt$ENVIRONMENT-h$i" link set lo up
-        ip -n "rt$ENVIRONMENT-h$i" route add default via "$NET.1"
+        connect "$i"
         start "$i" "$1"
     done
 }
@@ -77,8 +82,14 @@ lose() {
     while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
 }
 
+# A host that was lost gets a new namespace. In the old one, the interfaces of its killed containers live on until their
+# connections time out, and answer for the addresses of the new ones.
 restart() {
-    ip link set "rt$ENVIRONMENT-vh$1" up
+    if [ -z "$(ip link show "rt$ENVIRONMENT-vh$1" up)" ]; then
+        ip link del "rt$ENVIRONMENT-vh$1"
+        ip netns del "rt$ENVIRONMENT-h$1"
+        connect "$1"
+    fi
     start "$1" "$2"
 }
 
