@@ -1,12 +1,12 @@
-"""Docker 28 or Podman beside this machine's engine (`other_engine.sh`), for tests that then see nothing else."""
+"""Docker 28, Podman or a Docker with other options beside this machine's engine, for tests that then see nothing else."""
 
 import ctypes
 import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 from unittest.mock import patch
@@ -27,20 +27,33 @@ def other_engine(kind: str, images: Sequence[str] = ()) -> Iterator[Any]:
     Meanwhile DOCKER_HOST names it, and this thread and what it starts are in its network, which has no route to the outside.
     """
     subprocess.run(["bash", SCRIPT, "prepare"], check=True)
+    with _engine(lambda folder: [SCRIPT, kind, folder], images) as client:
+        yield client
+
+
+def company_engine(options: Sequence[str], images: Sequence[str] = (), enter: bool = True) -> AbstractContextManager[Any]:
+    """The same with this machine's dockerd and `options`. Without `enter`, this thread stays in the machine's network."""
+    return _engine(lambda folder: [SCRIPT.with_name("company_engine.sh"), folder, *options], images, enter)
+
+
+@contextmanager
+def _engine(script: Callable[[str], list[Any]], images: Sequence[str], enter: bool = True) -> Iterator[Any]:
     source = docker_client(LOCAL_HOST)
     with ExitStack() as held:
         folder = tempfile.mkdtemp(prefix="engine-")  # the path of a socket must be short
+        Path(folder).chmod(0o755)
         held.callback(shutil.rmtree, folder)
-        process = held.enter_context(subprocess.Popen(["bash", SCRIPT, kind, folder]))
+        process = held.enter_context(subprocess.Popen(["bash", *script(folder)]))
         held.callback(process.terminate)
         address = f"unix://{folder}/sock"
-        client = retry(f"the {kind} engine", lambda: docker_client(address), 120, on=Unreachable)
+        client = retry("the second engine", lambda: docker_client(address), 120, on=Unreachable)
         held.callback(lambda: [container.remove(force=True) for container in client.containers.list(all=True)])
         for image in images:
             list(client.api.load_image(source.api.get_image(image)))
         held.enter_context(patch.dict(os.environ, DOCKER_HOST=address))
-        held.callback(_enter_network, os.open("/proc/thread-self/ns/net", os.O_RDONLY))
-        _enter_network(os.open(f"/proc/{process.pid}/ns/net", os.O_RDONLY))
+        if enter:
+            held.callback(_enter_network, os.open("/proc/thread-self/ns/net", os.O_RDONLY))
+            _enter_network(os.open(f"/proc/{process.pid}/ns/net", os.O_RDONLY))
         yield client
 
 

@@ -41,10 +41,10 @@ REGISTRY = CONDA | {
 def settle(monkeypatch):
     """settle(what the machine can get, former engine, **declared fields) -> the engine; `settle.notes` has what was reported."""
 
-    def run(available, former=None, accept_loss=False, **declared):
+    def run(available, former=None, accept_loss=False, reason="no", **declared):
         def provide(_client, image, _report):
             if image not in available:
-                raise Unreachable(f"no {image}")
+                raise Unreachable(f"{reason} {image}")
 
         monkeypatch.setattr(node_images, "provide_image", provide)
         monkeypatch.setattr(node_images, "read_facts", lambda _client, image: available[image])
@@ -79,7 +79,18 @@ def test_a_new_stack_gets_the_newest_that_can_be_had_and_the_official_image_firs
 
 def test_an_older_version_than_the_newest_is_explained(settle):
     settle(DEBIAN)
-    assert settle.notes[0] == f"using {BUILT}redis-8.0, because no redis:8.8; no {BUILT}redis-8.8"
+    assert settle.notes[0] == (
+        f"warning: the stack gets and keeps {BUILT}redis-8.0, redis 8.0 instead of redis 8.8, "
+        f"because no redis:8.8; no {BUILT}redis-8.8"
+    )
+
+
+def test_a_temporary_failure_never_decides_the_version(settle):
+    with pytest.raises(Unreachable, match=r'redis 8\.8 is not available at the moment.*version: "8\.0"'):
+        settle(DEBIAN, reason="toomanyrequests")
+    assert settle(DEBIAN, reason="toomanyrequests", version="8.0").version == "8.0"
+    assert settle(CONDA, reason="toomanyrequests").version == "8.8"
+    assert any(f"{BUILT}redis-8.8, which has no modules" in note for note in settle.notes)
 
 
 def test_a_declared_version_is_never_exchanged_for_another(settle):

@@ -3,66 +3,32 @@
 It holds the essential packages and apt, unpacked. `image_build.sh` lets dpkg install them properly, in a container.
 """
 
-import functools
 import hashlib
 import io
 import lzma
 import os
 import re
-import shutil
-import subprocess
 import tarfile
 from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
 from typing import IO
 
-import requests
-
 from topologies.errors import Unreachable
+from topologies.hosts.images.debian_archive import DOWNLOADS_AT_ONCE, download, find_archive
 
 PACKAGES_FOLDER = "bootstrap"
 WANTED = ("apt", "mawk")
 """Besides the essential packages. Those need some awk, and leave open which."""
 MERGED_FOLDERS = ("bin", "sbin", "lib", "lib64")
-DEFAULT_MIRRORS = {"Debian": "http://deb.debian.org/debian", "Debian-Security": "http://deb.debian.org/debian-security"}
-TIMEOUT_SECONDS = 60
-DOWNLOADS_AT_ONCE = 8
 
 Package = Mapping[str, str]
-
-
-@dataclass(frozen=True)
-class Archive:
-    """Where Debian's packages come from. `settings` are this machine's apt settings for reaching it, such as a proxy."""
-
-    mirror: str
-    security_mirror: str
-    settings: str
-
-
-@functools.cache
-def find_archive() -> Archive:
-    """The mirrors that the environment names, else those of this machine's apt, else Debian's own."""
-    targets = _output("apt-get", "indextargets", "--format", "$(LABEL) $(SITE)", "Created-By: Packages", "Component: main")
-    mirrors = DEFAULT_MIRRORS | dict(re.findall(r"^(\S+) (https?://\S+)$", targets, re.MULTILINE))
-    settings = re.findall(r"^Acquire::(?:Check-|https?::Proxy|Retries|ForceIPv).*\n", _output("apt-config", "dump"), re.MULTILINE)
-    return Archive(
-        os.environ.get("DEBIAN_MIRROR") or mirrors["Debian"],
-        os.environ.get("DEBIAN_SECURITY_MIRROR") or mirrors["Debian-Security"],
-        "".join(settings),
-    )
-
-
-def _output(*command: str) -> str:
-    return subprocess.run(command, capture_output=True, text=True, check=False).stdout if shutil.which(command[0]) else ""
 
 
 def write_root(file: IO[bytes], suite: str, architecture: str) -> None:
     """Write the file system as a tar archive. Raises Unreachable."""
     # No keyring is at hand to check the index, so it comes over TLS unless the user has chosen a mirror.
     mirror = re.sub(r"^http(://deb\.debian\.org/)", r"https\1", find_archive().mirror).rstrip("/")
-    index = lzma.decompress(_download(f"{mirror}/dists/{suite}/main/binary-{architecture}/Packages.xz")).decode()
+    index = lzma.decompress(download(f"{mirror}/dists/{suite}/main/binary-{architecture}/Packages.xz")).decode()
     packages = base_packages(index)
     written = {".", *MERGED_FOLDERS, *(f"usr/{folder}" for folder in MERGED_FOLDERS)}
     with ThreadPoolExecutor(DOWNLOADS_AT_ONCE) as pool, tarfile.open(fileobj=file, mode="w") as root:
@@ -95,23 +61,8 @@ def _relations(package: Package, fields: Iterable[str]) -> Iterator[list[str]]:
         yield [re.split(r"[ :(]", alternative.strip())[0] for alternative in relation.split("|")]
 
 
-def _download(url: str) -> bytes:
-    try:
-        response = requests.get(url, timeout=TIMEOUT_SECONDS)
-        response.raise_for_status()
-    except requests.RequestException as error:
-        reason = type(error).__name__ if error.response is None else f"HTTP {error.response.status_code}"
-        raise Unreachable(f"{without_logins(url)} cannot be downloaded ({reason}); DEBIAN_MIRROR names another archive") from None
-    return response.content
-
-
-def without_logins(text: str) -> str:
-    """A text without the user names and passwords in its URLs."""
-    return re.sub(r"(?<=://)[^/\s]*@", "", text)
-
-
 def _download_package(mirror: str, package: Package) -> bytes:
-    content = _download(f"{mirror}/{package['Filename']}")
+    content = download(f"{mirror}/{package['Filename']}")
     if hashlib.sha256(content).hexdigest() != package["SHA256"]:
         raise Unreachable(f"{package['Filename']} does not have the checksum that the Debian archive lists; try again later")
     return content

@@ -45,7 +45,7 @@ def with_engine(
     if declared.image:
         image, facts = declared.image, obtain(declared.image, *where, report)
     else:
-        image, facts = obtain_first(candidates(declared, former), *where, report)
+        image, facts = obtain_first(candidates(declared, former), *where, report, for_stack=True)
     modules = settled_modules(declared.modules, image, facts, former)
     engine = declared.with_fields(name=facts.name, version=facts.release.version, image=image, modules=modules)
     _require_user(engine, facts)

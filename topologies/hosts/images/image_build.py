@@ -1,7 +1,8 @@
 """Builds an image from packages, with nothing but the Docker API: no root on this machine, and no registry.
 
-Debian's packages are installed in a container, whose file system becomes the image. Python's and conda-forge's are fetched by
-this machine's own clients, which know its indexes, proxies and certificates.
+Debian's packages are installed in a container, whose file system becomes the image. That container has no network: only this
+machine is sure to reach its mirrors, proxy and VPN, so it downloads everything. apt still chooses the packages and checks their
+signatures.
 """
 
 import contextlib
@@ -15,17 +16,20 @@ import sys
 import tarfile
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import IO, Any
-from urllib.request import getproxies
+from urllib.parse import unquote
 
-import requests.certs
 from docker.errors import APIError
+from docker.models.containers import Container
 
 from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container_description import ROOT, ContainerDescription, api_config
-from topologies.hosts.images.debian_root import find_archive, without_logins, write_root
+from topologies.hosts.images.debian_archive import DOWNLOADS_AT_ONCE, download, download_index, find_archive
+from topologies.hosts.images.debian_root import write_root
+from topologies.hosts.images.downloads import proxy_variables, without_logins
 from topologies.hosts.images.image_recipes import KIND_LABEL, SUITE_PYTHON, Recipe
 from topologies.spec.engine_versions import Release
 
@@ -40,6 +44,18 @@ SUITE_GLIBC = "2.41"
 SERVER_UID = 999
 """That of the official images, so that either kind of image reads the volumes of the other."""
 LAST_LINES = 4
+APT_SETTINGS = {
+    "Dir::Etc::SourceList": "/build/sources.list",
+    "Dir::Etc::SourceParts": "/dev/null",
+    "Acquire::By-Hash": "false",
+    "Acquire::Languages": "none",
+    "APT::Install-Recommends": "false",
+    "APT::Sandbox::User": "root",
+    "DPkg::Options::": "--force-unsafe-io",
+}
+NEEDS_PACKAGES = 75
+"""The exit code of the script when it has printed lines like WANTED_PACKAGE."""
+WANTED_PACKAGE = re.compile(r"^'copy:/build/([^/]+)/(\S+)' ", re.MULTILINE)
 
 log = logging.getLogger(__name__)
 
@@ -56,8 +72,9 @@ def build(client: Any, recipe: Recipe, base: str | None) -> str:
     owned_objects.remove_abandoned(client, PURPOSE, NO_STACK)
     with tempfile.TemporaryDirectory(prefix="redis-topologies-") as temporary:
         folder = Path(temporary)
-        _write_apt_settings(folder, recipe.suite)
         shutil.copy(SCRIPT, folder)
+        if recipe.packages:
+            _prepare_apt(folder, recipe.suite, architecture)
         if recipe.libraries:
             _fetch_libraries(folder, recipe.libraries, MACHINES[architecture][0])
         if recipe.server and recipe.needs_conda:
@@ -66,25 +83,44 @@ def build(client: Any, recipe: Recipe, base: str | None) -> str:
             return _install(client, recipe, start, folder)
 
 
-def _write_apt_settings(folder: Path, suite: str) -> None:
-    """They stay out of the image: a mirror or proxy belongs to this machine, and its address may hold a password."""
-    archive = find_archive()
-    sources = [f"deb {archive.mirror} {suite} main\n"]
-    if archive.security_mirror != "-":
-        sources.append(f"deb {archive.security_mirror} {suite}-security main\n")
+def _prepare_apt(folder: Path, suite: str, architecture: str) -> None:
+    """Give apt a local copy of the archive, so far without packages."""
+    archive, sources = find_archive(), []
+    for name, mirror in archive.mirrors_of(suite).items():
+        sources.append(f"deb copy:/build/{name} {name} main\n")
+        for path, content in download_index(mirror, name, architecture).items():
+            (folder / name / path).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name / path).write_bytes(content)
     (folder / "sources.list").write_text("".join(sources))
-    shutil.copy(os.environ.get("REQUESTS_CA_BUNDLE") or requests.certs.where(), folder / "ca.crt")  # type: ignore[attr-defined]
-    proxies = getproxies()
-    settings = {
-        "Dir::Etc::SourceList": "/build/sources.list",
-        "Dir::Etc::SourceParts": "/dev/null",
-        "Acquire::https::CAInfo": "/build/ca.crt",
-        "APT::Install-Recommends": "false",
-        "APT::Sandbox::User": "root",
-        "DPkg::Options::": "--force-unsafe-io",
-        **{f"Acquire::{scheme}::Proxy": proxies[scheme] for scheme in ("http", "https") if scheme in proxies},
-    }
-    (folder / "apt.conf").write_text("".join(f'{name} "{value}";\n' for name, value in settings.items()) + archive.settings)
+    checks = {f"Acquire::{name}": value for name, value in archive.settings.items() if name.startswith("check-")}
+    (folder / "apt.conf").write_text("".join(f'{name} "{value}";\n' for name, value in (APT_SETTINGS | checks).items()))
+
+
+def _run_script(container: Container, suite: str) -> None:
+    """Run the script, and again after each download of the packages that it asks for."""
+    supplied: set[tuple[str, str]] = set()
+    while True:
+        container.start()
+        code = container.wait()["StatusCode"]
+        output = container.logs().decode(errors="replace")
+        wanted = set(WANTED_PACKAGE.findall(output)) - supplied
+        if code != NEEDS_PACKAGES or not wanted:
+            _require_success("installing Debian's packages", code, output)
+            return
+        container.put_archive("/build", _download_packages(sorted(wanted), find_archive().mirrors_of(suite)))
+        supplied |= wanted
+
+
+def _download_packages(wanted: Sequence[tuple[str, str]], mirrors: Mapping[str, str]) -> bytes:
+    """A tar archive of packages, each given as its suite and its URL-encoded path."""
+    content = io.BytesIO()
+    with ThreadPoolExecutor(DOWNLOADS_AT_ONCE) as pool, tarfile.open(fileobj=content, mode="w") as archive:
+        packages = pool.map(download, (f"{mirrors[suite]}/{path}" for suite, path in wanted))
+        for (suite, path), package in zip(wanted, packages, strict=True):
+            entry = tarfile.TarInfo(f"{suite}/{unquote(path)}")
+            entry.size = len(package)
+            archive.addfile(entry, io.BytesIO(package))
+    return content.getvalue()
 
 
 def locked(requirements: str, names: Iterable[str]) -> str:
@@ -114,9 +150,8 @@ def _fetch_server(folder: Path, server: Release, platform: str) -> None:
 
 
 def _run(program: str, command: Sequence[str], environment: Mapping[str, str]) -> None:
-    done = subprocess.run(
-        command, env={**os.environ, **environment}, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", check=False
-    )
+    variables = {**os.environ, **proxy_variables(), **environment}
+    done = subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, capture_output=True, errors="replace", check=False)
     _require_success(program, done.returncode, done.stdout + done.stderr)
 
 
@@ -149,7 +184,6 @@ def _install(client: Any, recipe: Recipe, base: str, folder: Path) -> str:
         user=ROOT,
         capabilities=DPKG_CAPABILITIES,
         writable_image=True,
-        network="host",  # a mirror, proxy or name server may be on this machine's loopback or VPN
         memory_mib=None,
         environment={"TMPDIR": "/var/tmp"},  # noqa: S108 - packages run scripts from there, and /tmp does not allow that
     )
@@ -157,9 +191,7 @@ def _install(client: Any, recipe: Recipe, base: str, folder: Path) -> str:
     with contextlib.ExitStack() as cleanup, tempfile.TemporaryFile() as file:
         cleanup.callback(container.remove, force=True, v=True)
         container.put_archive("/", _as_archive(folder))
-        container.start()
-        code = container.wait()["StatusCode"]
-        _require_success("installing Debian's packages", code, container.logs().decode(errors="replace"))
+        _run_script(container, recipe.suite)
         file.writelines(client.api.export(container.id))
         if recipe.server:
             give_data_folder_to_server(file)

@@ -1,5 +1,6 @@
 #!/bin/sh
 # Runs as root in the container that becomes an image (image_build.py). /build has what the toolkit has prepared.
+# There is no network: it prints the packages that it needs, ends with 75, and is run again when they are in /build.
 # usage: image_build.sh ENGINE VERSION UID PACKAGE...     ENGINE and VERSION are empty for an image without a server
 set -eu
 engine=$1 version=$2 uid=$3
@@ -20,15 +21,35 @@ if [ -d /bootstrap ]; then # the packages of debian_root.py, in the order of deb
     dpkg --force-depends --configure --pending
 fi
 
-if [ $# -gt 0 ]; then
-    apt-get -q --error-on=any update
-    apt-get -qy upgrade
-    if [ -n "$engine" ]; then
-        apt-get -qy install passwd
-        groupadd --system --gid "$uid" "$engine"
-        useradd --system --uid "$uid" --gid "$uid" --home-dir /data --shell /usr/sbin/nologin "$engine"
+# once STEP COMMAND...: skips the command if an earlier run has completed it.
+once() {
+    marker=/build/$1.done
+    shift
+    [ ! -e "$marker" ] || return 0
+    "$@"
+    : > "$marker"
+}
+
+# apt_get STEP ARGUMENT...: the first time, only asks for the packages that apt-get will need.
+apt_get() {
+    step=$1
+    shift
+    if [ ! -e "/build/$step.uris" ]; then
+        apt-get -qq --print-uris "$@" > "/build/$step.uris"
+        if grep "^'copy:" "/build/$step.uris"; then exit 75; fi
     fi
-    apt-get -qy install "$@"
+    once "$step" apt-get -qy "$@"
+}
+
+if [ $# -gt 0 ]; then
+    once update apt-get -q --error-on=any update
+    apt_get upgrade upgrade
+    if [ -n "$engine" ]; then
+        apt_get passwd install passwd
+        once group groupadd --system --gid "$uid" "$engine"
+        once user useradd --system --uid "$uid" --gid "$uid" --home-dir /data --shell /usr/sbin/nologin "$engine"
+    fi
+    apt_get packages install "$@"
     apt-get -q clean
 fi
 

@@ -1,9 +1,10 @@
 """Gets a node image of an engine version: the official one where a registry answers, else one built from packages."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from topologies.errors import InvalidInput, Unreachable
+from topologies.hosts.images.downloads import is_temporary
 from topologies.hosts.images.image_facts import ImageFacts, read_facts
 from topologies.hosts.images.provide import provide_image, provide_on_hosts, to_stderr
 from topologies.progress import Report
@@ -38,11 +39,16 @@ def obtain(image: str, clients: Sequence[Any], addresses: Sequence[str], report:
 
 
 def obtain_first(
-    candidates: Sequence[Candidate], clients: Sequence[Any], addresses: Sequence[str], report: Report
+    candidates: Sequence[Candidate], clients: Sequence[Any], addresses: Sequence[str], report: Report, for_stack: bool = False
 ) -> tuple[str, ImageFacts]:
-    """The first image that can be had. Raises Unreachable with the reason for each."""
+    """The first image that can be had. Raises Unreachable with the reason for each.
+
+    A stack keeps its version, so `for_stack` a temporary failure never leads to another one.
+    """
     reasons: dict[Release, list[str]] = {}
     for server, image in candidates:
+        if for_stack and server not in reasons:
+            _require_lasting(reasons, [known for known, _ in candidates if known not in reasons])
         try:
             facts = obtain(image, clients, addresses, report)
         except Unreachable as error:
@@ -52,13 +58,27 @@ def obtain_first(
             reasons.setdefault(server, []).append(f"the image {image} contains {facts.release}")
             continue
         if reasons:
-            report(f"using {image}, because {'; '.join(reasons[candidates[0][0]])}")
+            wanted = candidates[0][0]
+            difference = "which has no modules" if server == wanted else f"{server} instead of {wanted}"
+            chosen = f"warning: the stack gets and keeps {image}, {difference}" if for_stack else f"using {image}"
+            report(f"{chosen}, because {'; '.join(reasons[wanted])}")
         return image, facts
     listed = "".join(f"\n  - {reason}" for failed in reasons.values() for reason in failed)
     raise Unreachable(
         f"there is no image of {' or '.join(map(str, reasons))}:{listed}\n"
         "Give the Docker engine access to a registry, or name an image that it has or can pull in engine.image"
     )
+
+
+def _require_lasting(reasons: Mapping[Release, Sequence[str]], others: Sequence[Release]) -> None:
+    """Raises Unreachable if a failure may pass. It suggests a version that needs neither a registry nor micromamba."""
+    fallback = next((other for other in others if other.debian_suite), others[0])
+    for wanted, failures in reasons.items():
+        if temporary := next(filter(is_temporary, failures), None):
+            raise Unreachable(
+                f"{wanted} is not available at the moment: {temporary}. Run the command again later, or choose another version "
+                f'in the spec: `engine: {{name: {fallback.name}, version: "{fallback.version}"}}`'
+            )
 
 
 def engine_for(client: Any, name: str, version: str, report: Report = to_stderr) -> Engine:

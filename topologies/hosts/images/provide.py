@@ -13,10 +13,12 @@ from typing import Any
 
 from docker.errors import APIError, DockerException, NotFound
 from docker.utils import parse_repository_tag
+from urllib3.exceptions import HTTPError
 
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import address_of, docker_client, is_without_engine
 from topologies.hosts.images import image_build
+from topologies.hosts.images.downloads import with_retries, without_logins
 from topologies.hosts.images.image_recipes import BASE_REPOSITORY, Recipe, recipe_of
 from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
@@ -63,6 +65,10 @@ def renew_image(client: Any, image: str, report: Report = to_stderr) -> None:
 
 
 def _pull(client: Any, image: str, report: Report) -> None:
+    with_retries(lambda: _pull_once(client, image, report), report)
+
+
+def _pull_once(client: Any, image: str, report: Report) -> None:
     repository, tag = parse_repository_tag(image)
     try:
         for number, event in enumerate(client.api.pull(repository, tag or "latest", stream=True, decode=True)):
@@ -70,9 +76,9 @@ def _pull(client: Any, image: str, report: Report) -> None:
                 raise DockerException(event["error"])
             if number == 0:
                 report(f"pulling the image {image}")
-    except DockerException as error:
+    except (DockerException, OSError, HTTPError) as error:  # the last two: the stream of events broke off
         reason = error.explanation if isinstance(error, APIError) else error
-        raise Unreachable(f"the image {image} cannot be pulled: {reason}") from None
+        raise Unreachable(f"the image {image} cannot be pulled: {without_logins(str(reason))}") from None
 
 
 def _build(client: Any, image: str, recipe: Recipe, report: Report) -> str:

@@ -1,0 +1,55 @@
+"""What pulls and downloads share: the user's proxy, and retries of temporary failures."""
+
+import os
+import re
+from collections.abc import Callable
+from typing import TypeVar
+
+from topologies.errors import Unreachable
+from topologies.hosts.docker_client import address_of
+from topologies.hosts.docker_context import configured_proxies
+from topologies.hosts.http_proxy import has_proxy
+from topologies.progress import Report
+from topologies.waiting import Wait
+
+T = TypeVar("T")
+
+RETRY_SECONDS, PAUSE_SECONDS = 20, 5
+TEMPORARY = re.compile(
+    r"too ?many ?requests|rate limit|time(d )?out|deadline exceeded|connection (reset|broken|aborted)|\bEOF\b|stopped answering"
+    r"|(HTTP|status|code|error)\W+(429|50[0234])\b|internal server error|bad gateway|service unavailable|try again later",
+    re.IGNORECASE,
+)
+"""The engine, pip and micromamba report a server's answer as text only."""
+
+
+def is_temporary(reason: str) -> bool:
+    """False for an unknown host, a refused connection or login, and a missing image. Pure."""
+    return TEMPORARY.search(reason) is not None
+
+
+def with_retries(attempt: Callable[[], T], report: Report) -> T:
+    """Repeat `attempt` while it raises a temporary Unreachable: at least once, however long the first attempt took."""
+    wait = None
+    while True:
+        try:
+            return attempt()
+        except Unreachable as error:
+            if not is_temporary(str(error)):
+                raise
+            if wait is None:
+                report(f"{error}; retrying")
+                wait = Wait("a download", RETRY_SECONDS, PAUSE_SECONDS)
+            if not wait.pause(error):
+                raise
+
+
+def proxy_variables() -> dict[str, str]:
+    """What downloads add to the environment: if that has no proxy, the one which `docker build` would use."""
+    configured = {} if has_proxy(os.environ) else configured_proxies(address_of())
+    return {name: value.replace("host.docker.internal", "127.0.0.1") for name, value in configured.items()}
+
+
+def without_logins(text: str) -> str:
+    """A text without the user names and passwords in its URLs."""
+    return re.sub(r"(?<=://)[^/\s]*@", "", text)
