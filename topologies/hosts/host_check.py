@@ -9,10 +9,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from docker.errors import DockerException
+from docker.errors import APIError, DockerException
 
 from topologies.byte_sizes import format_bytes
-from topologies.errors import Unreachable
+from topologies.errors import Undetermined, Unreachable
 from topologies.hosts import network_probe, owned_objects
 from topologies.hosts.container import ROOT, ContainerDescription, run_container
 from topologies.hosts.docker_client import docker_client
@@ -101,7 +101,10 @@ def with_network(facts: Sequence[HostFacts], hosts: Mapping[str, HostSpec], stac
             capabilities=["NET_RAW"],
             network="host",
         )
-        found: dict[str, Any] = json.loads(run_container(docker_client(hosts[name].docker), prober))
+        try:
+            found: dict[str, Any] = json.loads(run_container(docker_client(hosts[name].docker), prober))
+        except APIError as error:  # with userns-remap, for example
+            raise Undetermined(f"the network of host {name} cannot be probed: {error.explanation or error}") from None
         return found
 
     with ThreadPoolExecutor(max(1, len(names))) as pool:

@@ -11,12 +11,12 @@ from typing import Any
 from docker.errors import DockerException
 
 from topologies.byte_sizes import format_bytes
-from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, run_container
-from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import address_of, docker_client, is_local
 from topologies.hosts.host_check import OLDEST_ENGINE
+from topologies.hosts.http_proxy import has_proxy
 from topologies.hosts.kernel_settings import OVERCOMMIT, kernel_hints
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.pulumi_cli import install
@@ -28,6 +28,12 @@ NODE_IMAGES = "redis-topologies/node"
 NEEDED_BYTES, ADVISED_BYTES = 1024**3, 5 * 1024**3
 """Free disk space: for the images of a first stack; and for its data, rewrites and backups, too."""
 READ_HOST = f"cat {OVERCOMMIT}; df -Pk / | tail -n 1"
+NEED_THE_MACHINE = "the drills fill-disk and power-loss, migration sources and alert receivers that listen on 127.0.0.1 only"
+LIMITS = {
+    "name=userns": f"with userns-remap, these do not work: {NEED_THE_MACHINE}, `hosts check`, and a folder as backup.repository",
+    "name=rootless": f"on a rootless engine, these do not work: {NEED_THE_MACHINE}, and `hosts` in a spec",
+}
+"""By the entry of `SecurityOptions` in `docker info`."""
 
 
 class Result(StrEnum):
@@ -73,6 +79,8 @@ def _docker() -> Iterator[MachineCheck]:
     own = [name for tag in images if (name := tag.removeprefix("docker.io/")).startswith((NODE_IMAGES, CLIENT_IMAGE))]
     yield MachineCheck("docker", Result.OK, f"version {info['ServerVersion']} answers at {address_of()}")
     yield from (MachineCheck("docker setup", Result.FAILED, text) for text in _setup_problems(info))
+    yield from judge_options(info)
+    yield from judge_proxy(info, os.environ)
     yield judge_images(own)
     try:
         resources = _read_host(client, info, own)
@@ -88,10 +96,22 @@ def _setup_problems(info: Mapping[str, Any]) -> Iterator[str]:
         yield f"the engine is too old; install Docker {'.'.join(map(str, OLDEST_ENGINE))} or newer"
     if shutil.which("docker") is None:
         yield "the `docker` command is not on PATH, and backups need it; install Docker's command line"
-    try:
-        require_no_other_context([LOCAL_HOST])
-    except InvalidInput as error:
-        yield str(error)
+
+
+def judge_options(info: Mapping[str, Any]) -> Iterator[MachineCheck]:
+    """What does not work on an engine with this `docker info`. Pure."""
+    options = {option.partition(",")[0] for option in info.get("SecurityOptions") or ()}
+    yield from (MachineCheck("docker options", Result.NOTE, text) for option, text in LIMITS.items() if option in options)
+
+
+def judge_proxy(info: Mapping[str, Any], environment: Mapping[str, str]) -> Iterator[MachineCheck]:
+    """What a proxy in the environment needs besides. Pure."""
+    if not has_proxy(environment):
+        return
+    yield MachineCheck("proxy", Result.NOTE, "only downloads take it; plain `pulumi` needs `export no_grpc_proxy=127.0.0.1`")
+    if not (info.get("HttpsProxy") or (info.get("RegistryConfig") or {}).get("Mirrors")):
+        text = "the Docker daemon has no proxy; if it cannot pull, set HTTPS_PROXY for it, or nodes get images without modules"
+        yield MachineCheck("registry", Result.NOTE, text)
 
 
 def judge_images(own: list[str]) -> MachineCheck:

@@ -24,7 +24,8 @@ def with_pulumi(monkeypatch, tmp_path):
     monkeypatch.setattr(install, "_download_problem", lambda: "the site cannot be reached")
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.delenv("DOCKER_CONTEXT", raising=False)
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
     (tmp_path / "docker").touch(0o755)
 
 
@@ -61,6 +62,7 @@ def examine(capsys):
     ("changes", "expected"),
     [
         ({}, (0, {})),
+        ({"info": {"ServerVersion": "28.5.1", "SecurityOptions": ["name=userns"]}}, (0, {"docker options": "note"})),
         ({"overcommit": 0}, (0, {"kernel": "note"})),
         ({"free": 2 * GIB}, (0, {"disk": "note"})),
         ({"free": GIB // 2}, (10, {"disk": "failed"})),
