@@ -22,6 +22,7 @@ from topologies.spec.engine_versions import UNRECORDED_VERSIONS, Release, releas
 from topologies.spec.field_paths import listed
 from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
 from topologies.spec.fields.stack import Spec
+from topologies.spec.search_module import search_notes
 
 
 @dataclass(frozen=True)
@@ -51,9 +52,10 @@ def with_engine(
     _require_user(engine, facts)
     if former and not spec.change.accept_loss:
         _require_former_modules(stack, former, modules)
-    for note in notes(declared, engine, facts):
+    settled = spec.model_copy(update={"engine": engine})
+    for note in (*notes(declared, engine, facts), *search_notes(settled)):
         report(note)
-    return spec.model_copy(update={"engine": engine})
+    return settled
 
 
 def candidates(declared: EngineSpec, former: FormerEngine | None) -> list[Candidate]:
