@@ -50,6 +50,7 @@ def test_a_session_fixture_gets_a_sandbox_and_only_a_spec_file_limits_rights(use
         assert words in report
 
 
+@pytest.mark.release
 def test_a_fake_clock_reaches_neither_certificates_nor_deadlines(user):
     assert "3 passed" in user.run("pytest", "--tb=short", "fake_time.py")
 
