@@ -10,7 +10,7 @@ from tests.live.ledger import fill, lost
 from topologies.backup.docker_objects import agent_container
 from topologies.servers.application_client import application_client
 
-pytestmark = [pytest.mark.live]
+pytestmark = [pytest.mark.live, pytest.mark.release]
 
 ONLY_THE_LAST = {"last": 1, "daily": 0, "weekly": 0, "monthly": 0}
 USER = os.getuid() or 1000
