@@ -78,7 +78,8 @@ review_pin() {
 }
 
 has_changed_files() {
-    [ "$DATA/server.conf" -nt "$PINNED/note" ] || [ "$DATA/nodes.conf" -nt "$PINNED/note" ] || { has_pinned_files && ! is_pin_current; }
+    [ "$DATA/server.conf" -nt "$PINNED/note" ] || [ "$DATA/nodes.conf" -nt "$PINNED/note" ] || [ "$DATA/dump.rdb" -nt "$PINNED/note" ] ||
+        { has_pinned_files && ! is_pin_current; }
 }
 
 # Runs beside the server, and asks it only when its data files or its role have changed, or every REVIEW_SECONDS.

@@ -60,8 +60,16 @@ def test_sentinels_do_not_promote_a_stale_replica(create) -> None:
     assert outages.unserved() == set()
 
 
-def test_a_forced_promotion_tells_the_age_and_replay_brings_the_newer_copy_back(create, tmp_path) -> None:
-    outages = create("sentinel")
+@pytest.mark.parametrize(
+    "engine",
+    [
+        pytest.param({}, id="default", marks=pytest.mark.release),
+        pytest.param({"name": "redis", "version": "7.0"}, id="redis-7.0", marks=pytest.mark.full),
+        pytest.param({"name": "valkey", "version": "9.1"}, id="valkey-9.1", marks=pytest.mark.full),
+    ],
+)
+def test_a_forced_promotion_tells_the_age_and_replay_brings_the_newer_copy_back(create, engine, tmp_path) -> None:
+    outages = create("sentinel", engine=engine)
     return_with_stale_replica(outages, "node-3", *outages.sentinels)
     outages.stack.script("switchover", "--takeover").ok().says("node-3 (30 keys) has not been in sync", "last written at")
     outages.start(*outages.nodes)
@@ -124,6 +132,19 @@ def test_running_replicas_keep_what_a_restarted_primary_has_lost(create, tmp_pat
     assert outages.unserved() == outages.confirmed
     kept = b"".join(path.read_bytes() for folder in outages.copy_kept_files(tmp_path) for path in folder.glob("*/*"))
     assert all(key.encode() in kept for key in outages.confirmed)
+
+
+def test_a_running_primary_that_is_demoted_keeps_its_snapshot(create, tmp_path) -> None:
+    outages = create("replication", persistence={"policy": "rdb"})
+    outages.ask("node-2", "REPLICAOF", "NO", "ONE")
+    outages.ask("node-1", "SET", "only-on-the-old-primary", "x")
+    outages.ask("node-1", "SAVE")
+    pinned = "[ /data/dump.rdb -ef /data/pinned/dump.rdb ] || echo not yet"
+    wait_until("the link to the snapshot", lambda: outages.run("node-1", pinned), SETTLE_SECONDS)
+    successor = outages.inventory.node("node-2")
+    outages.ask("node-1", "REPLICAOF", successor.address, successor.port)
+    wait_until("kept files", lambda: "" if "node-1" in outages.kept_nodes() else "none", SETTLE_SECONDS)
+    assert any(b"only-on-the-old-primary" in (folder / "dump.rdb").read_bytes() for folder in outages.copy_kept_files(tmp_path))
 
 
 @pytest.mark.parametrize("topology", SPECS)
