@@ -365,7 +365,7 @@ def _knows_priority(fleet: Fleet, inventory: Inventory, sentinel: NodeEntry, nod
     except ToolkitError:
         return False
     entries = [sentinel_entry(reply) for reply in items(replies)]
-    return any(e.address == node.address and e.fields.get("slave-priority") == PREFERRED for e in entries)
+    return any(e.address == node.address and not e.is_down and e.fields.get("slave-priority") == PREFERRED for e in entries)
 
 
 def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]) -> None:
