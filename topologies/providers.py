@@ -147,7 +147,7 @@ class CertificatesProvider(_Provider):
 
 
 class FilesProvider(_Provider):
-    """Copies the configuration files to their volume; see `provision/config_volume.py`.
+    """Copies the configuration files to their volume; see `provision/resources/config_volume.py`.
 
     Inputs: `files` (secret), texts by path, and their `digest`; the `stack`, the `volume` and an `image`. The `carrier` is a
     container on the volume, which is made again after the volume was lost. `engine` is the address of a Docker host of the spec.
@@ -229,7 +229,7 @@ class PrimaryProvider(_Provider):
 
     Inputs: `stack` (secret), JSON with `inventory` and `credentials`; the names of the data `nodes`, and the ids of their
     `containers`. A primary hands over when its container is replaced, and gets its role back here. Other changes of primary are
-    left alone: a switchover publishes its own result (`provision/publishing.py`).
+    left alone: a switchover publishes its own result (`provision/lifecycle/publishing.py`).
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:

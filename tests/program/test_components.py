@@ -11,9 +11,9 @@ from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks
 
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
-from topologies.provision import topology as topology_module
-from topologies.provision.node_resources import node_container
-from topologies.provision.topology import Topology, TopologyArgs
+from topologies.provision.resources import topology as topology_module
+from topologies.provision.resources.node_resources import node_container
+from topologies.provision.resources.topology import Topology, TopologyArgs
 from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.fields.stack import Spec
 

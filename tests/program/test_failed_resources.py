@@ -10,7 +10,7 @@ from pulumi.runtime.mocks import MockMonitor
 from pulumi.runtime.proto import resource_pb2
 
 from tests.program.test_components import Recorder, plan_of
-from topologies.provision.topology import Topology, TopologyArgs
+from topologies.provision.resources.topology import Topology, TopologyArgs
 
 
 def update(monkeypatch, failing):

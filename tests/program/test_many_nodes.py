@@ -66,7 +66,7 @@ def test_the_state_has_neither_files_nor_long_stack_traces(requests: dict[str, A
     assert "files" not in in_state(files)
     frames = {name: [frame.pc.uri for frame in request.stackTrace.frames] for name, request in requests.items()}
     assert max(map(len, frames.values())) <= 4
-    assert frames["node-1-1"][0].endswith("/topologies/provision/container_resource.py")
+    assert frames["node-1-1"][0].endswith("/topologies/provision/resources/container_resource.py")
     assert not hasattr(sys, "tracebacklimit")
 
 

@@ -13,9 +13,9 @@ RULES = {
             "hosts/container.py",
             "hosts/container_description.py",
             "hosts/images/image_build.py",  # container.py needs it for missing images
-            "provision/container_resource.py",
+            "provision/resources/container_resource.py",
             "hosts/node_containers.py",  # a temporary replica is a copy of a node's container
-            "provision/config_volume.py",  # the carrier never starts
+            "provision/resources/config_volume.py",  # the carrier never starts
         },
     ),
     "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"progress.py"}),

@@ -8,7 +8,7 @@ from rich.text import Text
 from topologies.commands._command import JsonOption, make_console, print_json
 from topologies.errors import ExitCode
 from topologies.paths import state_folder
-from topologies.provision.machine_check import MachineCheck, Result, check_machine
+from topologies.provision.doctor.machine_check import MachineCheck, Result, check_machine
 
 COLORS = {Result.OK: "green", Result.NOTE: "yellow", Result.UNKNOWN: "magenta", Result.FAILED: "red"}
 VERDICTS = {

@@ -8,7 +8,7 @@ from topologies.commands._command import NameOption, new_app, project_of, projec
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import deployed_from, spec_argument
 from topologies.hosts.engine_affinity import on_its_engine
-from topologies.provision.take_down import Data, take_down, take_down_program
+from topologies.provision.lifecycle.take_down import Data, take_down, take_down_program
 from topologies.stack.find_project import project_for_files
 from topologies.stack.program_project import ProgramProject
 

@@ -15,7 +15,7 @@ from topologies.hosts.swarm import join_hosts
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
 from topologies.plural import plural
-from topologies.provision import host_changes
+from topologies.provision.lifecycle import host_changes
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
 from topologies.stack.lock import UPDATE

@@ -40,7 +40,7 @@ from topologies.migration.obstacles import foresee_detours, foresee_refusals
 from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
-from topologies.migration.source_server import Login, LoginRefused
+from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.progress import Report
 from topologies.servers.connect import ForeignTls, foreign_encryption
@@ -287,9 +287,9 @@ def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
     login, sentinel_password = _login(address, files), os.environ.get(SENTINEL_PASSWORD, "")
     try:
         return find_source(address, login, sentinel_password)
-    except LoginRefused as error:
+    except SourceLoginRefused as error:
         if login.password or not sys.stdin.isatty():
-            raise LoginRefused(f"{error}; set {PASSWORD}, or name a file with --password-file") from None
+            raise SourceLoginRefused(f"{error}; set {PASSWORD}, or name a file with --password-file") from None
     password = getpass.getpass(f"password for {address.host}:{address.port}: ")
     return find_source(address, replace(login, password=password), sentinel_password)
 

@@ -10,9 +10,9 @@ import typer
 from topologies.commands._command import NameOption, project_of
 from topologies.hosts.engine_affinity import follow_stacks
 from topologies.hosts.state_guard import StateGuard
-from topologies.provision.bring_up import take_over_settings
-from topologies.provision.program_stacks import created_by_program, without_record
-from topologies.provision.recovery import recover
+from topologies.provision.lifecycle.bring_up import take_over_settings
+from topologies.provision.lifecycle.program_stacks import created_by_program, without_record
+from topologies.provision.lifecycle.recovery import recover
 from topologies.stack.lock import UPDATE
 from topologies.stack.pending_edits import edit_notes
 from topologies.stack.program_project import ProgramProject

@@ -9,7 +9,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.converge.hand_back import sole_primary
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.observation import observe
-from topologies.provision.publishing import publish_primary
+from topologies.provision.lifecycle.publishing import publish_primary
 from topologies.servers.node_connections import endpoint
 from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER

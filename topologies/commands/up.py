@@ -10,8 +10,8 @@ from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.hosts.engine_affinity import on_its_engine
-from topologies.provision.bring_up import bring_up
-from topologies.provision.bring_up_program import bring_up_program
+from topologies.provision.lifecycle.bring_up import bring_up
+from topologies.provision.lifecycle.bring_up_program import bring_up_program
 from topologies.stack.find_project import project_for_files
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.stack_config import SPEC_KEY

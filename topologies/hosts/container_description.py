@@ -1,7 +1,8 @@
 """The one description of a container, and how it becomes a request of the Docker API or a `docker run` command.
 
 A description is safe by default: no root, capabilities, network or write access to the image, and limited memory. Every
-privilege is a field that the caller names. `provision/container_resource.py` makes a Pulumi resource of the same description.
+privilege is a field that the caller names. `provision/resources/container_resource.py` makes a Pulumi resource of the same
+description.
 """
 
 from collections.abc import Mapping, Sequence

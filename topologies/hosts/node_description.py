@@ -1,6 +1,7 @@
 """The container of a node, for Pulumi and for throwaway stacks. Pure.
 
-A change here replaces the nodes of every stack. `provision/node_resources.py` must know of it, so that they go one at a time.
+A change here replaces the nodes of every stack. `provision/resources/node_resources.py` must know of it, so that they go one at a
+time.
 """
 
 from topologies.hosts.container import MIB, ContainerDescription, HealthCheck, Mount, Port

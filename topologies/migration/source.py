@@ -9,7 +9,7 @@ from typing import Any, Literal, Self
 from urllib.parse import unquote, urlsplit
 
 from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, UsageError
-from topologies.migration.source_server import Login, LoginRefused, SourceConnection, SourceServer, WrongCertificateName
+from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION
 from topologies.servers.connect import ANY_NAME
 from topologies.servers.node_connections import Refused
@@ -101,7 +101,10 @@ def system_certificates() -> str:
 
 
 def find_source(address: SourceAddress, login: Login, sentinel_password: str = "") -> Source:
-    """Look at the server at an address, and at those that it knows. Raises LoginRefused, Unreachable, CheckFailed, UsageError."""
+    """Look at the server at an address, and at those that it knows.
+
+    Raises SourceLoginRefused, Unreachable, CheckFailed, UsageError.
+    """
     first = SourceServer(address.host, address.port)
     with SourceConnection(first, _entry_login(first, login, sentinel_password)) as connection:
         if _mode(connection.info("server")) == "sentinel":
@@ -129,10 +132,10 @@ def _entry_login(server: SourceServer, login: Login, sentinel_password: str) -> 
     try:
         with SourceConnection(server, login) as connection:
             connection.info("server")
-    except LoginRefused:
+    except SourceLoginRefused:
         for user in dict.fromkeys(("", login.user if sentinel_password else "")):
             other = replace(login, user=user, password=sentinel_password)
-            with suppress(LoginRefused, Refused), SourceConnection(server, other) as connection:
+            with suppress(SourceLoginRefused, Refused), SourceConnection(server, other) as connection:
                 if _mode(connection.info("server")) == "sentinel":
                     return other
         raise
@@ -238,7 +241,7 @@ def _primary_of(replica: SourceServer, fields: Mapping[str, str], login: Login) 
 
     try:
         found = _require_identity(primary, login, "its primary", has_same_history)
-    except LoginRefused:
+    except SourceLoginRefused:
         raise
     except Unreachable as error:
         advice = "name the address at which this machine reaches its primary"

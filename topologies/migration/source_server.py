@@ -19,7 +19,7 @@ WITHOUT_CERTIFICATE = ("certificate required", "handshake failure", "reset by pe
 """How a client learns that a server wanted its certificate, depending on the version of TLS and on timing."""
 
 
-class LoginRefused(Unreachable):
+class SourceLoginRefused(Unreachable):
     """The source wants another user or password."""
 
 
@@ -114,7 +114,7 @@ class SourceConnection:
 
     def _explained(self, error: redis.RedisError) -> Refused | Unreachable:
         if isinstance(error, redis.AuthenticationError):
-            return LoginRefused(f"{self._server} wants another user or password: {error}")
+            return SourceLoginRefused(f"{self._server} wants another user or password: {error}")
         if isinstance(error, redis.ResponseError) and not isinstance(error, redis.ConnectionError):
             return Refused(str(error))
         if "mismatch, certificate is not valid" in str(error):

@@ -10,12 +10,12 @@ import pulumi_docker as docker
 
 from topologies.errors import InvalidInput
 from topologies.plan.nodes import Plan
-from topologies.provision.as_deployed import spec_as_deployed
-from topologies.provision.continuity import with_continuity
-from topologies.provision.owner import lasting_owner
 from topologies.provision.program import Instance, prepare_spec, problems_in_sentences, require_this_engine
-from topologies.provision.running_program import running_settings
-from topologies.provision.topology import Topology
+from topologies.provision.resources.as_deployed import spec_as_deployed
+from topologies.provision.resources.continuity import with_continuity
+from topologies.provision.resources.owner import lasting_owner
+from topologies.provision.resources.running_program import running_settings
+from topologies.provision.resources.topology import Topology
 from topologies.spec.arguments import ClusterTopologyArgs, ReplicationTopologyArgs, SentinelTopologyArgs, StandaloneTopologyArgs
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides

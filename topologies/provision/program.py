@@ -33,20 +33,20 @@ from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import MODULES_LABEL, Plan, make_plan
 from topologies.plan.placement import place_nodes
 from topologies.plan.shape import shape
-from topologies.provision import parameter_trial
-from topologies.provision.address_allocation import allocate, with_planned
-from topologies.provision.as_deployed import receivers_as_deployed, spec_as_deployed
-from topologies.provision.conflicts import problems
-from topologies.provision.continuity import begin_generation, with_continuity
-from topologies.provision.existing_nodes import own_containers, present_endpoints, renamed_nodes, shape_change
-from topologies.provision.node_places import Placement, missing_hosts, placement, present_places, running_places
-from topologies.provision.owner import lasting_owner
-from topologies.provision.present_ulimits import with_declared_ulimits
-from topologies.provision.provider_engine import bind_to_engine, warn_about_proxy
-from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
-from topologies.provision.running_program import running_home, running_settings
-from topologies.provision.stack_images import with_images
-from topologies.provision.topology import Topology, TopologyArgs
+from topologies.provision.preflight import parameter_trial
+from topologies.provision.preflight.address_allocation import allocate, with_planned
+from topologies.provision.preflight.conflicts import problems
+from topologies.provision.preflight.existing_nodes import own_containers, present_endpoints, renamed_nodes, shape_change
+from topologies.provision.preflight.node_places import Placement, missing_hosts, placement, present_places, running_places
+from topologies.provision.preflight.replacement_order import joining_problem, replaced_containers, replacement_order
+from topologies.provision.resources.as_deployed import receivers_as_deployed, spec_as_deployed
+from topologies.provision.resources.continuity import begin_generation, with_continuity
+from topologies.provision.resources.owner import lasting_owner
+from topologies.provision.resources.present_ulimits import with_declared_ulimits
+from topologies.provision.resources.provider_engine import bind_to_engine, warn_about_proxy
+from topologies.provision.resources.running_program import running_home, running_settings
+from topologies.provision.resources.stack_images import with_images
+from topologies.provision.resources.topology import Topology, TopologyArgs
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
@@ -59,7 +59,7 @@ from topologies.stack.spec_project import SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
 
 if TYPE_CHECKING:
-    from topologies.provision.change_preview import ChangePreview
+    from topologies.provision.preflight.change_preview import ChangePreview
 
 # `change_preview` is imported where it is needed: it loads the Redis client, and few updates ask the servers.
 
@@ -176,7 +176,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     order = replacement_order(plan, known)
     _announce_replacements(plan, order, replaced, placed.moved_from)
     if change.is_needed(plan):
-        from topologies.provision.change_preview import preview_change  # noqa: PLC0415
+        from topologies.provision.preflight.change_preview import preview_change  # noqa: PLC0415
 
         _announce(plan, preview_change(client, state, plan, change))
     if change.temporary:
@@ -221,8 +221,8 @@ def _require_fitting_data(
     former_limit: int | None,
 ) -> None:
     """Raises PlanRefused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
-    from topologies.provision import stored_data  # noqa: PLC0415
-    from topologies.provision.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
+    from topologies.provision.preflight import stored_data  # noqa: PLC0415
+    from topologies.provision.preflight.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
 
     if refusal := data_refusal(client, joined(states), plan, replaced):
         _refuse(plan.stack, (refusal,))

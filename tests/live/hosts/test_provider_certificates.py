@@ -13,7 +13,7 @@ from topologies.pulumi_cli.workspace import Workspace, events_in
 
 PROGRAM = """
 import os, pulumi, pulumi_docker as docker
-from topologies.provision.docker_hosts import _provider_for, address_of
+from topologies.provision.resources.docker_hosts import _provider_for, address_of
 
 if "AS_RELEASE_0_3" in os.environ:
     provider = docker.Provider("local", host=address_of(), cert_path="")

@@ -20,7 +20,7 @@ from topologies.migration.obstacles import foresee_detours, require_no_obstacle
 from topologies.migration.relay import TO_STACK, remove_relays, start_relays
 from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_facts import read_facts
-from topologies.migration.source_server import Login, LoginRefused, SourceConnection, SourceServer
+from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.replies import items
 from topologies.spec.host_names import LOCAL_HOST
@@ -106,7 +106,7 @@ def test_sentinels_need_not_have_the_password_of_their_servers(sentinel_password
     with container(script) as address:
         source = await_source(f"redis://{address}:26379/main", Login("", "secret"), sentinel_password)
         assert (source.topology, source.primaries[0].port) == ("sentinel", 6379)
-        with pytest.raises(LoginRefused):
+        with pytest.raises(SourceLoginRefused):
             find_source(SourceAddress.parse(f"redis://{address}:6379"), Login("", "wrong"), "secret")
 
 

@@ -8,7 +8,7 @@ from tests.live.harness import build_image, engine
 from topologies.hosts.engine_state import EngineState, FoundVolume
 from topologies.plan.addresses import addressing_of
 from topologies.plan.nodes import make_plan
-from topologies.provision.stored_data import problems
+from topologies.provision.preflight.stored_data import problems
 from topologies.spec.fields.stack import Spec
 
 WRITE = """

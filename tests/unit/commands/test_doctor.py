@@ -10,7 +10,7 @@ import pytest
 from topologies.commands import doctor
 from topologies.commands._command import exit_code
 from topologies.plan.nodes import CLIENT_IMAGE
-from topologies.provision import machine_check
+from topologies.provision.doctor import machine_check
 from topologies.pulumi_cli import install
 
 GIB = 1024**2

@@ -15,8 +15,8 @@ from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import TEMPORARY_REPLICA, Plan, make_plan
 from topologies.plan.outputs import entry
 from topologies.plan.outputs import inventory as inventory_data
-from topologies.provision.conflicts import problems
-from topologies.provision.existing_nodes import shape_change
+from topologies.provision.preflight.conflicts import problems
+from topologies.provision.preflight.existing_nodes import shape_change
 from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec

@@ -9,7 +9,7 @@ from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolu
 from topologies.hosts.images import engine_choice, node_images
 from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
 from topologies.hosts.images.image_facts import ImageFacts, parse_facts
-from topologies.provision import stack_images
+from topologies.provision.resources import stack_images
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
 from topologies.stack.kept import CONVERGENCE_TYPE

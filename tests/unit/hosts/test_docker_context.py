@@ -13,7 +13,7 @@ from topologies.hosts import docker_context, engine_affinity
 from topologies.hosts.docker_client import address_of
 from topologies.hosts.docker_context import DEFAULT_ADDRESS, use_docker_context
 from topologies.hosts.engine_affinity import follow_stacks, forget_engine, record_engine
-from topologies.provision import provider_engine
+from topologies.provision.resources import provider_engine
 from topologies.spec.fields.stack import Spec
 
 COLIMA, SERVER, MINE = "unix:///colima.sock", "tcp://server.invalid:2376", "unix:///mine.sock"

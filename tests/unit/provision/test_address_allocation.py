@@ -11,7 +11,7 @@ from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetw
 from topologies.hosts.host_network import Route
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.provision.address_allocation import allocate
+from topologies.provision.preflight.address_allocation import allocate
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import AGENT_OCTET, FIRST_PORT, PORTS_PER_STACK, default_subnet
 

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.unit.projects import checkout
-from topologies.provision import update_hosts
-from topologies.provision.recovery import StackState
+from topologies.provision.lifecycle import update_hosts
+from topologies.provision.lifecycle.recovery import StackState
 from topologies.spec.fields.stack import Spec
 
 

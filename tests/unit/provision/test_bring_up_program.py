@@ -4,8 +4,8 @@ import pytest
 
 from tests.unit.projects import program
 from topologies.errors import ExitCode, Unreachable
-from topologies.provision import bring_up_program as module
-from topologies.provision import update_hosts
+from topologies.provision.lifecycle import bring_up_program as module
+from topologies.provision.lifecycle import update_hosts
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
 from topologies.stack.absent_hosts import absent_hosts

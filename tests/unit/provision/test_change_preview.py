@@ -12,9 +12,9 @@ from tests.unit.provision.test_conflicts import engine_with, plan_of, standing
 from topologies.health.observation import NodeState, Observation
 from topologies.hosts.engine_state import FoundVolume
 from topologies.plan.nodes import Plan
-from topologies.provision import change_preview
-from topologies.provision.change_preview import ChangePreview, moves_slots, preview_nodes
-from topologies.provision.existing_nodes import ShapeChange, shape_change
+from topologies.provision.preflight import change_preview
+from topologies.provision.preflight.change_preview import ChangePreview, moves_slots, preview_nodes
+from topologies.provision.preflight.existing_nodes import ShapeChange, shape_change
 from topologies.servers.node_connections import endpoint
 from topologies.stack.inventory import Access
 

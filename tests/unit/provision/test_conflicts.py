@@ -10,8 +10,8 @@ from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetw
 from topologies.hosts.host_network import Route, has_address
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
-from topologies.provision.backup_agent_files import container_name, file_server_name
-from topologies.provision.conflicts import problems
+from topologies.provision.preflight.conflicts import problems
+from topologies.provision.resources.backup_agent_files import container_name, file_server_name
 from topologies.spec.fields.stack import Spec
 
 OWNER = "0123456789ab"

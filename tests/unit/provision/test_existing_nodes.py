@@ -3,7 +3,7 @@
 import dataclasses
 
 from tests.unit.provision.test_conflicts import OWNER, engine_with, plan_of, standing
-from topologies.provision.existing_nodes import ShapeChange, leaving_nodes, present_endpoints, shape_change
+from topologies.provision.preflight.existing_nodes import ShapeChange, leaving_nodes, present_endpoints, shape_change
 
 
 def test_a_node_that_leaves_is_reached_where_it_was_while_it_was_planned() -> None:

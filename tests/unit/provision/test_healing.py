@@ -7,8 +7,8 @@ from docker.errors import APIError, NotFound
 
 from topologies.errors import CheckFailed
 from topologies.hosts.revival import OWNER_LABEL
-from topologies.provision import healing
-from topologies.provision.recovery import parse_state
+from topologies.provision.lifecycle import healing
+from topologies.provision.lifecycle.recovery import parse_state
 
 OWN = "urn:pulumi:dev::shop::redis:topology:Topology$"
 CONTAINER, NETWORK, VOLUME = (f"docker:index/{kind.lower()}:{kind}" for kind in ("Container", "Network", "Volume"))

@@ -12,8 +12,8 @@ from tests.unit.projects import checkout
 from tests.unit.states import state_of
 from topologies.errors import InvalidInput, Unreachable
 from topologies.health.observation import NodeState
-from topologies.provision import host_changes
-from topologies.provision.host_changes import without, without_copy
+from topologies.provision.lifecycle import host_changes
+from topologies.provision.lifecycle.host_changes import without, without_copy
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
 from topologies.stack import absent_hosts, pending_edits

@@ -10,7 +10,7 @@ from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolu
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import PLACES_LABEL, make_plan, written_places
 from topologies.plan.placement import place_nodes
-from topologies.provision.node_places import Placement, missing_hosts, placement, present_places
+from topologies.provision.preflight.node_places import Placement, missing_hosts, placement, present_places
 from topologies.spec.fields.stack import Spec
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abcd", start=1)}

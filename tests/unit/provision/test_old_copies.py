@@ -6,8 +6,8 @@ import pytest
 
 from tests.unit.observations import inventory_of, observed, primary, replica, sentinel
 from topologies.errors import CheckFailed
-from topologies.provision import old_copies as module
-from topologies.provision.old_copies import delete_old_copies, needed_copies, old_copies, require_no_old_copies
+from topologies.provision.lifecycle import old_copies as module
+from topologies.provision.lifecycle.old_copies import delete_old_copies, needed_copies, old_copies, require_no_old_copies
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 SHOP = inventory_of("cluster", tls="required", hosts=HOSTS)

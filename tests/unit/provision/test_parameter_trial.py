@@ -3,7 +3,7 @@
 from topologies.hosts.engine_state import EngineState, FoundContainer
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, make_plan
-from topologies.provision.parameter_trial import is_due
+from topologies.provision.preflight.parameter_trial import is_due
 from topologies.spec.fields.stack import Spec
 
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.provision.removals import may_go_on, removals
+from topologies.provision.lifecycle.removals import may_go_on, removals
 from topologies.spec.fields.stack import Spec
 
 DEPLOYED = inventory_of("sentinel", replicas=2, users={"reports": "+get"})

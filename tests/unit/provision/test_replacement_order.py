@@ -9,9 +9,9 @@ from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolu
 from topologies.hosts.volume_files import was_primary
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
-from topologies.provision.existing_nodes import ShapeChange
-from topologies.provision.node_resources import container_revision
-from topologies.provision.replacement_order import joining_problem, replaced_containers, replacement_order
+from topologies.provision.preflight.existing_nodes import ShapeChange
+from topologies.provision.preflight.replacement_order import joining_problem, replaced_containers, replacement_order
+from topologies.provision.resources.node_resources import container_revision
 from topologies.spec.fields.stack import Spec
 
 OLD, NEW, BROKEN = "sha256:old", "sha256:new", "sha256:broken"

@@ -3,7 +3,7 @@
 import pytest
 
 from topologies.byte_sizes import MIB
-from topologies.provision.stored_data import last_run
+from topologies.provision.preflight.stored_data import last_run
 
 
 @pytest.mark.parametrize(

@@ -17,11 +17,11 @@ from topologies.errors import Busy, ExitCode, InvalidInput, ToolkitError, UsageE
 from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
 from topologies.paths import PROJECT_FOLDER
-from topologies.provision import bring_up, recovery
-from topologies.provision import take_down as module
-from topologies.provision.program_stacks import Created, created_in_state
-from topologies.provision.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
-from topologies.provision.take_down import NETWORK_TYPE, take_down
+from topologies.provision.lifecycle import bring_up, recovery
+from topologies.provision.lifecycle import take_down as module
+from topologies.provision.lifecycle.program_stacks import Created, created_in_state
+from topologies.provision.lifecycle.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
+from topologies.provision.lifecycle.take_down import NETWORK_TYPE, take_down
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack import kept
 from topologies.stack.lock import RESTORE

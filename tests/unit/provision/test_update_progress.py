@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from topologies.provision.update_progress import BEGINS, DONE, asks_for_pulumi_output, shown_progress
+from topologies.provision.lifecycle.update_progress import BEGINS, DONE, asks_for_pulumi_output, shown_progress
 
 CONTAINER, GATE = "docker:index/container:Container", "pulumi-python:dynamic/redis:Gate"
 PASSWORD = "5e" * 32

@@ -9,7 +9,7 @@ from topologies.commands import pulumi
 from topologies.commands._command import exit_code
 from topologies.commands._spec_file import deployed_from, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
-from topologies.provision.bring_up import take_over_settings
+from topologies.provision.lifecycle.bring_up import take_over_settings
 from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack import deployed_settings
 from topologies.stack import find_project as module

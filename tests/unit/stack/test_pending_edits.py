@@ -9,7 +9,7 @@ from tests.unit.projects import checkout
 from tests.unit.states import resource, state_of
 from topologies.errors import InvalidInput
 from topologies.monitoring.receivers import receiver_block
-from topologies.provision import as_deployed as in_program
+from topologies.provision.resources import as_deployed as in_program
 from topologies.spec.load import spec_from_data
 from topologies.stack import pending_edits
 from topologies.stack.deployed_spec import VARIABLE, deployed_spec, edited_fields

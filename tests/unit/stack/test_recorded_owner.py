@@ -10,7 +10,7 @@ import pytest
 
 from tests.unit.projects import home
 from topologies.errors import ToolkitError, Unreachable
-from topologies.provision.owner import lasting_owner
+from topologies.provision.resources.owner import lasting_owner
 from topologies.pulumi_cli.stack_tags import tag_name
 from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack import kept

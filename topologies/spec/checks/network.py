@@ -1,4 +1,4 @@
-"""Declared subnets and ports. Conflicts with what already runs are found by `provision/conflicts.py`."""
+"""Declared subnets and ports. Conflicts with what already runs are found by `provision/preflight/conflicts.py`."""
 
 from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network

@@ -19,7 +19,7 @@ _SECRET = re.compile(r"pass|auth$")
 
 
 def parameters(spec: Spec) -> Iterator[SpecFinding]:
-    """What no recorded list can judge is tried on a server before any node gets it (`provision/parameter_trial.py`)."""
+    """What no recorded list can judge is tried on a server before any node gets it (`provision/preflight/parameter_trial.py`)."""
     engine = spec.engine
     catalogues = [catalogue(engine.name, version) for version in engine.versions_to_check]
     yield from _eviction(spec, catalogues)

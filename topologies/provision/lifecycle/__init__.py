@@ -1,0 +1,1 @@
+"""What `up`, `down`, `recover` and `hosts` do around Pulumi."""

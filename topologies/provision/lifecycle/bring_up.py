@@ -1,0 +1,148 @@
+"""Brings a stack up: its configuration, repairs after an interrupted run, then `pulumi up`."""
+
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+
+from topologies.errors import ExitCode, ToolkitError, UsageError
+from topologies.hosts.docker_client import use_no_certificates
+from topologies.hosts.state_guard import StateGuard, require_current_state
+from topologies.progress import Report
+from topologies.provision.lifecycle.healing import finish_healing, heal
+from topologies.provision.lifecycle.recovery import (
+    StackState,
+    open_engines,
+    recover,
+    require_same_machines,
+)
+from topologies.provision.lifecycle.removals import may_go_on
+from topologies.provision.lifecycle.update_hosts import (
+    clean_former_places,
+    clean_newcomers,
+    leave_out_silent_hosts,
+    report_absent,
+)
+from topologies.provision.lifecycle.update_progress import directions, run_update
+from topologies.pulumi_cli.failures import NoStack
+from topologies.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
+from topologies.spec.fields.stack import Spec
+from topologies.spec.overrides import describe_overrides
+from topologies.stack import deployed_settings
+from topologies.stack.deployed_settings import Deployed
+from topologies.stack.lock import UPDATE
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Changes
+from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
+
+
+def bring_up(
+    stack: SpecStack,
+    options: Sequence[str] = (),
+    changes: Changes | None = None,
+    file: Path | None = None,
+    may_switch_file: bool = False,
+) -> int:
+    """Run `pulumi up` with `options` on the user's terminal; returns one of our exit codes.
+
+    `changes` override fields from now on. `file` is the spec; a stack that was deployed from another one is refused unless
+    it `may_switch_file`. Raises Busy while another process changes the stack.
+    """
+    if file is None and not stack.is_declared and not stack.home.exists():
+        stack.require_declared()
+    with stack.locks.hold(UPDATE):
+        require_current_state(stack)
+        take_over_settings(stack, _report, None if may_switch_file else file)
+        changes = {**(changes or {}), **({SPEC_KEY: str(file)} if file and not _has_spec(stack, file) else {})}
+        spec = stack.spec(changes)
+        if not may_go_on(stack, spec, options):
+            _report("nothing was changed")
+            return ExitCode.INTERRUPTED
+        if not spec.hosts:
+            use_no_certificates()
+        absent = leave_out_silent_hosts(stack, spec)
+        _configure(stack, changes)
+        if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
+            require_current_state(stack)
+        state = recover(stack)
+        require_same_machines(stack, state, spec.hosts)
+        clean_newcomers(stack, spec, state)
+        engines = open_engines(stack, state)
+        heal(stack.home, state, engines, _report)
+        # Skip the preview: the update makes the same checks before its first change. Hide the outputs, which are long.
+        arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
+        code = run_update(stack.home, arguments, _report, ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None)
+        StateGuard.of(stack).save()  # the program cannot after Ctrl-C, or with ONE_STATE_WRITE
+        if code == ExitCode.OK:
+            clean_former_places(stack, spec, state)
+            finish_healing(state, engines, _report, lambda: [stack.access()])
+    if finish(code, "up", stack.name) == ExitCode.OK and absent:
+        return report_absent(stack, absent)
+    if code == ExitCode.OK:
+        _report(directions(stack))
+    return code
+
+
+def take_over_settings(stack: SpecStack, report: Report, file: Path | None = None) -> None:
+    """Give this clone the settings that were deployed from another one, or that it has lost.
+
+    Raises UsageError when the stack was deployed from another spec than `file`: many folders have a redis.yaml.
+    """
+
+    def require_same_file(deployed: Deployed) -> None:
+        if file and (other := stack.spec_file(deployed.values)) != file and not _has_spec(stack, file):
+            up = f"redis-topologies up {shlex.quote(str(file))} --stack"
+            raise UsageError(
+                f"there is a stack {stack} already, from the spec {deployed.values.get(SPEC_KEY, other)}; nothing was changed. "
+                f"For a second stack: `{up} {stack}-2`. To change that one to this spec: `{up} {stack}`"
+            )
+
+    try:
+        changes = deployed_settings.take_over(stack.config, stack.home, require_same_file)
+    except NoStack:
+        return
+    for line in deployed_settings.describe(changes):
+        report(f"taken over from the deployed stack: {line}")
+
+
+def _has_spec(stack: SpecStack, file: Path) -> bool:
+    """Whether the stack's configuration names this file."""
+    return (SPEC_KEY in stack.settings() or not stack.project.is_built_in) and stack.spec_file() == file
+
+
+def _configure(stack: SpecStack, changes: Changes) -> None:
+    """Create the stack's configuration and its place in the backend if they are missing, and store `changes`."""
+    file = stack.spec_file(stack.settings(changes))
+    stack.config.create(file if stack.project.is_built_in or SPEC_KEY in changes else None)
+    try:
+        stack.home.run("stack", "select")
+    except NoStack:
+        if stack.config.remove_salt():
+            _report(f"the backend has no stack {stack}; it is created with the current passphrase")
+        stack.home.run("stack", "select", "--create")
+    stack.override({path: value for path, value in changes.items() if stack.settings().get(path) != value})
+    if overrides := stack.overrides():
+        _report(describe_overrides(stack.name, overrides))
+
+
+def _is_found_by_labels(stack: SpecStack, spec: Spec, state: StackState) -> bool:
+    """Whether an interrupted update could begin again without any state.
+
+    Not on several hosts, because the state alone tells on which engines something is; not while a backup is restored, of which
+    the state knows how far it is; and not where another machine may share the backend.
+    """
+    return not (state.ids or spec.hosts or spec.restore_from) and stack.home.workspace.backend_folder is not None
+
+
+def finish(code: int, task: str, stack: str) -> int:
+    """Tell the user how `up` or `down` goes on after an interruption; raises ToolkitError after a failure."""
+    if code == ExitCode.INTERRUPTED:
+        print(f"{task}: interrupted; `redis-topologies {task} --stack {stack}` continues from here")
+    elif code != ExitCode.OK:
+        raise ToolkitError(
+            f"`{task}` of stack {stack} failed, for the reason above; `redis-topologies {task} --stack {stack}` tries again"
+        )
+    return code
+
+
+def _report(line: str) -> None:
+    print(f"up: {line}", flush=True)

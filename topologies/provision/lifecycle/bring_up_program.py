@@ -1,0 +1,141 @@
+"""Brings up everything that a user's own Pulumi program declares, and heals its stacks as `bring_up.py` heals one."""
+
+import sys
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import ExitStack, suppress
+
+import docker
+
+from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
+from topologies.hosts.docker_client import clients_or_errors, docker_client
+from topologies.hosts.engine_affinity import follow_stacks
+from topologies.hosts.state_guard import StateGuard
+from topologies.provision.lifecycle.healing import finish_healing, heal
+from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state, remove_unknown
+from topologies.provision.lifecycle.update_hosts import (
+    clean_former_places,
+    clean_newcomers,
+    leave_out_silent_hosts,
+    report_absent,
+)
+from topologies.provision.lifecycle.update_progress import directions
+from topologies.pulumi_cli.processes import end_orphaned_plugins
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.spec.fields.stack import Spec
+from topologies.stack.absent_hosts import absent_hosts
+from topologies.stack.lock import UPDATE
+from topologies.stack.pending_edits import program_options
+from topologies.stack.program_project import ProgramProject, ProgramStack
+from topologies.stack.stack import Changes
+
+OTHER_STACK = ("-s", "-C", "--cwd")
+"""Options with which Pulumi updates another stack than the one whose state is read here."""
+
+
+def bring_up_program(
+    project: ProgramProject, options: Sequence[str] = (), name: str | None = None, changes: Changes | None = None
+) -> int:
+    """Run `pulumi up` with `options`; returns one of our exit codes. Without a terminal, nothing is asked.
+
+    `changes` override fields of the stack `name` from now on. Raises Busy while another process changes one of the stacks.
+    """
+    home = project.home
+    owners = {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
+    follow_stacks(owners)
+    if owners:
+        home.unlock()
+    target = _named_stack(project, name, owners) if changes or (name and owners) else None
+    with ExitStack() as locks:
+        for stack, owner in owners.items():
+            locks.enter_context(project.by_full_name(stack).locks.hold(UPDATE))
+            home.release_stale_locks(stack)
+            StateGuard.of(project.by_full_name(stack), owner).require_current()
+        if target and changes:
+            _override(target, changes)
+        code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
+    if code == ExitCode.OK and not any(option.startswith((*OTHER_STACK, "--json", "-j")) for option in options):
+        _report_addresses(project)
+    return code
+
+
+def _named_stack(project: ProgramProject, name: str | None, deployed: Collection[str]) -> ProgramStack:
+    """Before the first update, `name` can only be taken as a full name."""
+    return project.by_full_name(name) if name and (name in deployed or not deployed) else project.stack(name)
+
+
+def _report_addresses(project: ProgramProject) -> None:
+    try:
+        for stack in project.stacks():
+            _report(directions(stack))
+    except ToolkitError as error:  # Pulumi may have asked for a passphrase that this process does not have
+        _report(f"the update has succeeded, but the addresses cannot be shown: {error}")
+
+
+def _deployed_state(home: PulumiStack, options: Sequence[str]) -> StackState:
+    """Empty where Pulumi has yet to ask for a stack, or to create it."""
+    if any(option.startswith(OTHER_STACK) for option in options):
+        return StackState()
+    try:
+        return parse_state(home.export())
+    except Busy:
+        raise
+    except ToolkitError:  # `pulumi up` offers a way out, or fails with the same reason
+        return StackState()
+
+
+def _override(stack: ProgramStack, changes: Changes) -> None:
+    if stack.outputs():
+        stack.spec(changes)  # refuses an unknown field before it is stored
+    stack.override(changes)
+
+
+def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Sequence[str]) -> int:
+    home = project.home
+    if not owners:
+        return home.run_in_terminal(arguments)
+    on_hosts = {stack: _next_spec(stack) for stack in project.stacks() if stack.spec().hosts}
+    absent = {stack: leave_out_silent_hosts(stack, spec) for stack, spec in on_hosts.items()}
+    state = parse_state(home.state, absent_hosts(home))
+    engines = _engines(state)
+    if engines is None:
+        return home.run_in_terminal(arguments)
+    is_certain = bool(state.pending) or home.workspace.backend_folder is not None
+    end_orphaned_plugins(home.workspace.folder)
+    state = finish_pending(home, state)
+    for name, owner in owners.items():
+        remove_unknown(engines, project.by_full_name(name), state, is_certain, keeps_data=True, owner=owner)
+    states = {stack: parse_state(home.state, absent_hosts(home), stack.resource_prefix) for stack in on_hosts}
+    for stack, spec in on_hosts.items():
+        clean_newcomers(stack, spec, states[stack])
+    heal(home, state, engines, _report)
+    unapplied = [option for stack in on_hosts if stack.pinned_spec for option in program_options(stack, state.options)]
+    code = home.run_in_terminal([*arguments, *state.options, *unapplied])
+    if code != ExitCode.OK:
+        return code
+    for stack in project.stacks():
+        if stack in states:
+            clean_former_places(stack, stack.spec(), states[stack])
+    finish_healing(state, engines, _report, lambda: [stack.access() for stack in project.stacks()])
+    return max((report_absent(stack, hosts) for stack, hosts in absent.items() if hosts), default=ExitCode.OK)
+
+
+def _next_spec(stack: ProgramStack) -> Spec:
+    """The deployed spec. If a host is silent, the program is asked, which takes a preview: it may have another address."""
+    deployed = stack.spec(stack.overrides())
+    if not stack.pinned_spec and any(isinstance(found, Unreachable) for found in clients_or_errors(deployed.hosts).values()):
+        with suppress(ToolkitError):  # the program fails before it declares this stack; the update shows why
+            return stack.project.declared(stack.name)[1]
+    return deployed
+
+
+def _engines(state: StackState) -> list[docker.DockerClient] | None:
+    """None when one does not answer: what is on it is not gone. The program may have another address for it by now."""
+    try:
+        return [docker_client(address) for address in sorted({one.engine for one in state.objects})]
+    except Unreachable as error:
+        _report(f"containers are left as they are: {error}")
+        return None
+
+
+def _report(line: str) -> None:
+    print(f"up: {line}", flush=True)

@@ -1,0 +1,74 @@
+"""What `up` does around Pulumi, which believes its state: it puts back what was stopped, renamed or removed by hand.
+
+Containers that exist are revived in place, because they may hold data in memory. Pulumi reads only the other objects again: a
+refresh of a container that is stopped or has no network would replace it.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any
+
+import docker
+from docker.errors import APIError, NotFound
+
+from topologies.converge.hand_back import hand_back
+from topologies.errors import CheckFailed
+from topologies.hosts.revival import revive
+from topologies.progress import Report
+from topologies.provision.lifecycle.deployed_objects import DeployedObject
+from topologies.provision.lifecycle.recovery import StackState, refresh
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.inventory import Access
+
+Engines = Sequence[docker.DockerClient]
+
+
+def heal(home: PulumiStack, state: StackState, engines: Engines, report: Report) -> None:
+    """Before an update: revive containers, and tell Pulumi what is gone, so that it creates that again.
+
+    A container that cannot run yet stops nothing: the update may bring its network back, or move its node away.
+    """
+    for problem in _revive_all(state.objects, engines, report):
+        report(problem)
+    present = _present_ids(engines)
+    gone = [one for one in state.objects if one.kind in ("container", "network") and one.id not in present]
+    if gone:
+        report(f"gone, and created again by Pulumi: {', '.join(f'{one.kind} {one.name}' for one in gone)}")
+        refresh(home, [option for one in state.objects if one.id not in present for option in ("--target", one.urn)])
+
+
+def finish_healing(state: StackState, engines: Engines, report: Report, stacks: Callable[[], Iterable[Access]]) -> None:
+    """After an update that began with `state`: revive what had to wait for it, and let published URLs lead to their primary.
+
+    `stacks` reads the outputs of the update. Raises CheckFailed when a container does not run.
+    """
+    if problems := list(_revive_all(state.objects, engines, report)):
+        raise CheckFailed(f"not everything runs: {'; '.join(problems)}")
+    for access in stacks() if state.publishes_primary else ():
+        if published := access.inventory.published_primary:
+            hand_back(access, published, report)
+
+
+def _present_ids(engines: Engines) -> set[str]:
+    return {entry["Id"] for engine in engines for entry in (*engine.api.containers(all=True), *engine.api.networks())}
+
+
+def _revive_all(objects: Sequence[DeployedObject], engines: Engines, report: Report) -> Iterator[str]:
+    """Yields why containers cannot run. They are found by the ids in the state, so each is ours."""
+    apis = {entry["Id"]: engine.api for engine in engines for entry in engine.api.containers(all=True)}
+    for container in objects:
+        if container.kind == "container" and container.id in apis and (problem := _revive(apis[container.id], container, report)):
+            yield problem
+
+
+def _revive(api: Any, container: DeployedObject, report: Report) -> str | None:
+    try:
+        found = api.inspect_container(container.id)
+        if (name := found["Name"].lstrip("/")) != container.name:
+            api.rename(container.id, container.name)
+            report(f"{name} has its name {container.name} again")
+            found = api.inspect_container(container.id)
+    except NotFound:
+        return None
+    except APIError as error:
+        return f"{container.name} does not get its name back: {error.explanation or error}"
+    return revive(api, found, container.attachment, report) if container.must_run else None

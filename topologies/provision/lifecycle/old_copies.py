@@ -1,0 +1,102 @@
+"""Deletes volumes that nodes have left on their former Docker hosts.
+
+A volume may be the last copy of its data. It is an old one only when this update has moved its node, because a node leaves a host
+only after another one has all its data. What `down` has left, or a host that was away or forgotten, may be newer.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass
+from typing import Any
+
+from docker.errors import APIError
+
+from topologies.converge.leaving_nodes import takes_no_part
+from topologies.errors import CheckFailed, Unreachable
+from topologies.health.observation import Observation, observe
+from topologies.provision.lifecycle.recovery import volumes_of
+from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.stack.stack import Stack
+
+IN_USE = 409
+
+
+@dataclass(frozen=True)
+class OldCopy:
+    """A volume on a host which its `node` has left."""
+
+    host: str
+    volume: str
+    node: NodeEntry
+
+
+def old_copies(inventory: Inventory, volumes: Mapping[str, Sequence[str]]) -> Iterator[OldCopy]:
+    """Those of the `volumes` by host whose nodes run elsewhere. Others are kept data, which the next `up` uses again. Pure."""
+    nodes = {node.volume: node for node in inventory.nodes}
+    for host, names in volumes.items():
+        for name in names:
+            if name in nodes and nodes[name].docker_host != host:
+                yield OldCopy(host, name, nodes[name])
+
+
+def needed_copies(observation: Observation, found: Sequence[OldCopy]) -> Iterator[str]:
+    """Why volumes must stay: their nodes do not have all data where they are now. Pure."""
+    for old in found:
+        state = observation.of(old.node.name)
+        link = state.replication
+        has_data = state.is_primary and not takes_no_part(state)
+        if old.node.is_sentinel:  # it has only learned what the others know as well
+            has_data = state.reachable
+        if not has_data and not (link and link.link_up):
+            yield (
+                f"host {old.host} has an older copy of {old.node.name}, which is not in sync on {old.node.docker_host}. Mend "
+                f"that first, or give the older copy up on {old.host}: docker volume rm {old.volume}"
+            )
+
+
+def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
+    """Raises CheckFailed when a host that comes back, and is to have nodes again, has data of nodes that run elsewhere.
+
+    A node that moves there would start with it. Nothing proves that the others had a copy when the host was forgotten.
+    """
+    if found := _find(stack, {host: engine}):
+        raise CheckFailed(
+            f"host {host} has data of {', '.join(old.node.name for old in found)} from an earlier time, which may be the only "
+            f"copy. If nobody needs it, delete it there, then run `redis-topologies up --stack {stack}`: "
+            f"docker volume rm {' '.join(old.volume for old in found)}"
+        )
+
+
+def delete_old_copies(
+    stack: Stack, engines: Mapping[str, Any], known_before: Set[tuple[str, str]], report: Callable[[str], None]
+) -> None:
+    """Delete them on these Docker hosts. Raises CheckFailed, before any is deleted, when one may still be needed.
+
+    `known_before` has host and name of the volumes that Pulumi knew when the update began. Others are reported, and stay.
+    """
+    every = _find(stack, engines)
+    found = tuple(old for old in every if (old.host, old.volume) in known_before)
+    for old in every:
+        if old not in found:
+            report(
+                f"host {old.host} has data of {old.node.name} from an earlier time, which stays; if nobody needs it, delete it "
+                f"there: docker volume rm {old.volume}"
+            )
+    if problems := list(needed_copies(observe(stack.access()), found) if found else ()):
+        raise CheckFailed("; ".join(problems))
+    for old in found:
+        try:
+            engines[old.host].api.remove_volume(old.volume)
+        except APIError as error:
+            if error.status_code == IN_USE:  # by the node itself: its host has only got another name
+                continue
+            raise
+        report(f"deleted {old.volume} on host {old.host}: {old.node.name} runs on {old.node.docker_host}, with newer data")
+
+
+def _find(stack: Stack, engines: Mapping[str, Any]) -> tuple[OldCopy, ...]:
+    """What nodes that run elsewhere have on these Docker hosts."""
+    try:
+        inventory = stack.access().inventory
+    except Unreachable:  # its first `up` has not ended, so no node has moved
+        return ()
+    return tuple(old_copies(inventory, {name: volumes_of([client], stack) for name, client in engines.items()}))

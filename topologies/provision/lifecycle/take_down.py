@@ -1,0 +1,247 @@
+"""Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
+
+import shlex
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from itertools import product
+from typing import Any, Literal
+
+import docker
+from docker.errors import APIError, NotFound
+
+from topologies import PROGRAM
+from topologies.converge.data_files import may_hide_changes, save_changes
+from topologies.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
+from topologies.converge.temporary_replicas import temporary_primaries
+from topologies.errors import ExitCode, ToolkitError, Unreachable, UsageError
+from topologies.health.observation import Observation, look
+from topologies.health.shards import live_shards
+from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
+from topologies.hosts.engine_affinity import follow_stacks, forget_engine
+from topologies.hosts.node_containers import Containers
+from topologies.hosts.remove_network import NetworkInUse, remove_network
+from topologies.hosts.state_guard import StateGuard, require_current_state
+from topologies.migration.release import give_up, require_complete_source
+from topologies.provision.lifecycle.bring_up import finish, take_over_settings
+from topologies.provision.lifecycle.program_stacks import created_by_program
+from topologies.provision.lifecycle.recovery import (
+    CREDENTIALS_TYPE,
+    StackState,
+    labels_of,
+    open_engines,
+    recover,
+    remove_unknown,
+    volumes_of,
+)
+from topologies.provision.lifecycle.update_progress import run_update
+from topologies.servers.node_connections import Fleet
+from topologies.stack import kept
+from topologies.stack.lock import UPDATE
+from topologies.stack.program_project import ProgramProject
+from topologies.stack.program_state import choose
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
+
+Data = Literal["keep", "delete"]
+NETWORK_TYPE = "docker:index/network:Network"
+CONFIG_VOLUME_END = "-config"
+PREVIEW_ONLY = "--preview-only"
+LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
+"""Types of resources that exist in the state alone."""
+
+
+def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
+    """Run `pulumi destroy` with `options` on the user's terminal; returns one of our exit codes.
+
+    Raises Busy while another process changes the stack, UsageError when it cannot keep data that it is to keep.
+    """
+    home = stack.home
+    with stack.locks.hold(UPDATE):
+        if home.exists():
+            require_current_state(stack)
+            take_over_settings(stack, lambda line: print(f"down: {line}"))
+            state = recover(stack, keeps_data=data == "keep")
+            engines = open_engines(stack, state)
+            if not state.engines:
+                use_no_certificates()
+            before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
+            require_complete_source(stack.name)
+            if data == "keep":
+                _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
+                kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
+            code = run_update(home, ["destroy", "--yes", *options], lambda line: print(f"down: {line}", flush=True))
+            if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, {stack: None}):
+                code = ExitCode.OK
+            if finish(code, "down", stack.name) != ExitCode.OK or PREVIEW_ONLY in options:
+                return code
+            if data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
+                print(f"down: deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
+        else:
+            stack.require_declared()
+            if data == "delete":
+                require_complete_source(stack.name)
+            print(f"down: the backend has no stack {stack}")
+            # A stack that was removed from the backend alone has left its containers and network.
+            engines = open_engines(stack, StackState())
+            remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
+        _handle_volumes(engines, stack, data, f"redis-topologies down --stack {stack} --data delete")
+    return ExitCode.OK
+
+
+def take_down_program(project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None) -> int:
+    """The same for everything that a user's own program has made. Raises UsageError when `name` is not all of that."""
+    home = project.home
+    created = created_by_program(home, home.export())
+    follow_stacks(created.owners)
+    if name is not None and [choose(name, {stack: {} for stack in created.owners})] != [*created.owners]:
+        raise UsageError(
+            f"this removes everything that the Pulumi program declares, so leave --stack {name} out; to remove one stack, "
+            "change the program and run `pulumi up`"
+        )
+    if created.owners and data == "keep":  # the checks for data that would be lost log in to the nodes
+        home.unlock()
+    owners: dict[Stack, str] = {project.by_full_name(stack): owner for stack, owner in created.owners.items()}
+    with ExitStack() as locks:
+        for stack in owners:
+            locks.enter_context(stack.locks.hold(UPDATE))
+        return _destroy_program(project, owners, created.engines, data, options)
+
+
+def _destroy_program(
+    project: ProgramProject, owners: Mapping[Stack, str], addresses: Sequence[str], data: Data, options: Sequence[str]
+) -> int:
+    home = project.home
+    delete = shlex.join((PROGRAM, "down", "--data", "delete", "--project", str(project.folder), "--pulumi-stack", str(home.name)))
+    engines = [docker_client(address) for address in addresses]
+    for stack, owner in owners.items():
+        StateGuard(home, stack.name, owner, engines).require_current()
+        require_complete_source(stack.name)
+        if data == "keep":
+            _require_files(stack, delete)
+    if data == "keep":
+        kept.keep(home)
+    code = home.run_in_terminal(["destroy", "--yes", *options])
+    if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, owners):
+        code = ExitCode.OK
+    if code != ExitCode.OK or PREVIEW_ONLY in options:
+        return code
+    for stack, owner in owners.items():
+        _handle_volumes(engines, stack, data, delete, owner)
+    if data == "delete" and not owners:
+        print("down: no data volume of this program was found")
+    return code
+
+
+def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
+    """Ids of the networks in a state; none when it has anything else to remove, apart from providers and passwords."""
+    resources = (exported.get("deployment") or {}).get("resources") or ()
+    left = [one for one in resources if one.get("id") and not one["type"].startswith(LEAVE_NOTHING)]
+    return {one["id"] for one in left} if all(one["type"] == NETWORK_TYPE for one in left) else set()
+
+
+def _is_down_but_for_networks(
+    exported: Mapping[str, Any], engines: Sequence[docker.DockerClient], owners: Mapping[Stack, str | None]
+) -> bool:
+    """Whether a `pulumi destroy` that failed has left only networks of these stacks that Docker refuses to remove; says why.
+
+    They stay in the state, so the next `up` uses them again.
+    """
+    left = remaining_networks(exported)
+    refusals: dict[str, NetworkInUse] = {}
+    for client, (stack, owner) in product(engines, owners.items()):
+        for network in client.api.networks(filters=labels_of(stack, owner)):
+            try:
+                if network["Id"] in left:
+                    remove_network(client, network["Id"])
+            except NetworkInUse as refusal:
+                refusals[network["Id"]] = refusal
+            except APIError:  # Pulumi has shown the same error
+                return False
+    if not left or left != refusals.keys():
+        return False
+    for reason in refusals.values():
+        print(f"down: all nodes are gone, but {reason}")
+    print("down: the next `up` uses that network again; the next `down` removes it when it is free")
+    return True
+
+
+def _end_migration(stack: str) -> None:
+    """The data of a stack is gone, so a source that it came from is in use again."""
+    if is_without_engine():  # so it has moved no data
+        return
+    try:
+        give_up(stack)
+    except ToolkitError as error:
+        print(f"down: {error}")
+
+
+def _require_files(stack: Stack, give_up: str) -> None:
+    """Raises UsageError when data would be gone with the nodes, because no volume that stays has it.
+
+    The command `give_up` accepts that.
+    """
+    try:
+        access = stack.access()
+    except (Unreachable, UsageError):  # its first `up` did not end
+        return
+    if accepts_loss(access.inventory):
+        return
+    if temporary := temporary_primaries(access.inventory):
+        raise UsageError(
+            f"an interrupted update has left {' and '.join(temporary)} as primary, whose data would be gone. Run `up` again "
+            f"first, which hands over to nodes that stay; or give the data up: {give_up}. Nothing was changed"
+        )
+    with Fleet(access) as fleet:
+        observation = look(fleet, access.inventory)
+        primaries = [node.name for node in observation.nodes if node.is_primary]
+        observation = save_changes(fleet, access.inventory, observation, primaries)
+    if newer := newer_replicas(observation, access.inventory):
+        raise UsageError(
+            f"stack {stack} would start again with older data: {newer}. Promote a replica first: "
+            f"redis-topologies switchover --stack {stack} --takeover; or give the data up: {give_up}. Nothing was changed"
+        )
+    if lost := data_in_memory_only(observation) or _hidden_in_silence(Containers(access.inventory), observation):
+        raise UsageError(
+            f"stack {stack} cannot keep its data when it stops: {lost}. Make a backup first "
+            f"(redis-topologies backup create --stack {stack}), or give the data up: {give_up}. Nothing was changed"
+        )
+
+
+def _hidden_in_silence(containers: Containers, observation: Observation) -> str:
+    """What nobody can see, because a server that may be a primary hangs; empty when others serve all shards."""
+    inventory = containers.inventory
+    alone = [name for shard in live_shards(observation, inventory).values() if not shard.primaries for name in shard.nodes]
+    silent = [inventory.node(name) for name in alone if not observation.of(name).reachable]
+    return "; ".join(
+        f"{node.name} runs but does not answer, and writes no append-only file (`docker kill {node.container}` gives up its last "
+        "changes alone)"
+        for node in silent
+        if may_hide_changes(containers, node)
+    )
+
+
+def _handle_volumes(
+    engines: Sequence[docker.DockerClient], stack: Stack, data: Data, delete: str, owner: str | None = None
+) -> None:
+    """Delete the stack's volumes, or say which ones stay, and that the command `delete` removes them.
+
+    Without any, end a migration into the stack.
+    """
+    names = volumes_of(engines, stack, owner)
+    if names and data == "keep":
+        print(f"down: kept the volumes {', '.join(names)}; `redis-topologies up --stack {stack}` uses them again")
+        print(f"down: to delete them: {delete}")
+        return
+    for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:
+        try:
+            client.api.remove_volume(name)
+        except NotFound:
+            continue
+        except APIError as error:
+            raise ToolkitError(f"the volume {name} cannot be deleted: {error.explanation or error}") from None
+    if names:
+        print(f"down: deleted the volumes {', '.join(names)}")
+    if data == "delete":
+        kept.forget(stack.home, stack.name)
+        forget_engine(stack.name, owner or stack.owner)
+    _end_migration(stack.name)

@@ -1,0 +1,61 @@
+"""What `up` does around Pulumi for a stack on several Docker hosts: silent ones, those that come back, and emptied ones."""
+
+from collections.abc import Sequence
+
+from topologies.errors import ExitCode, Unreachable
+from topologies.hosts.docker_client import clients_or_errors, docker_client
+from topologies.hosts.swarm import await_leader
+from topologies.provision.lifecycle.old_copies import delete_old_copies, require_no_old_copies
+from topologies.provision.lifecycle.recovery import StackState, remove_unknown
+from topologies.spec.fields.stack import Spec
+from topologies.spec.majority_after_loss import survives_loss
+from topologies.stack.absent_hosts import absent_hosts, leave_out
+from topologies.stack.stack import Stack
+
+
+def clean_newcomers(stack: Stack, spec: Spec, state: StackState) -> None:
+    """Remove the containers that a forgotten host still has when it comes back.
+
+    Raises CheckFailed when it is to have nodes again, and still has data.
+    """
+    known = {*state.engines, *absent_hosts(stack.home)}
+    names = [name for name in spec.hosts if name not in known] if state.engines else []
+    engines = {name: docker_client(spec.hosts[name].docker) for name in names}
+    remove_unknown(engines.values(), stack, state, certain=True, keeps_data=False)  # other nodes took over its shards
+    for name, client in engines.items():
+        if not spec.hosts[name].drained:
+            require_no_old_copies(stack, name, client)
+
+
+def leave_out_silent_hosts(stack: Stack, spec: Spec) -> tuple[str, ...]:
+    """Names of hosts that do not answer, without which this update goes on. Raises Unreachable when too many are missing.
+
+    Drained hosts are not reported as missing.
+    """
+    found = clients_or_errors(spec.hosts) if spec.hosts else {}
+    errors = {name: error for name, error in found.items() if isinstance(error, Unreachable)}
+    for name, error in errors.items():
+        if not spec.hosts[name].drained:
+            _report(f"host {name} is left as it is: {error}")
+    if errors and not survives_loss(len(spec.hosts), len(errors)):
+        raise Unreachable(f"{len(errors)} of {len(spec.hosts)} hosts of stack {stack} do not answer, so nothing was changed")
+    await_leader(found[name] for name, host in spec.hosts.items() if name not in errors and not host.drained)
+    leave_out(stack.home, {*absent_hosts(stack.home), *errors})
+    return tuple(name for name in errors if not spec.hosts[name].drained)
+
+
+def clean_former_places(stack: Stack, spec: Spec, state: StackState) -> None:
+    """After an update that began with `state`: delete the data that moved nodes have left behind, if no host is missing."""
+    absent = absent_hosts(stack.home)
+    if spec.hosts and all(spec.hosts[name].drained for name in absent & spec.hosts.keys()):
+        engines = {name: docker_client(host.docker) for name, host in spec.hosts.items() if name not in absent}
+        delete_old_copies(stack, engines, state.volumes, _report)
+
+
+def report_absent(stack: Stack, absent: Sequence[str]) -> ExitCode:
+    _report(f"host {' and '.join(absent)} was left as it is: run `redis-topologies up --stack {stack}` again when it answers")
+    return ExitCode.MISSED
+
+
+def _report(line: str) -> None:
+    print(f"up: {line}", flush=True)

@@ -1,0 +1,187 @@
+"""What a change of topology would do to the running stack, and why it may be impossible; nothing is changed.
+
+The nodes are found through the engine and asked directly: in preview, the stack's outputs may already describe another shape.
+"""
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+
+import docker
+
+from topologies.byte_sizes import format_bytes
+from topologies.converge.leaving_nodes import departure, quorum_problems, with_extra_nodes, without_slots
+from topologies.converge.parameters import databases_problem, memory_problem
+from topologies.converge.restart_order import data_loss
+from topologies.errors import CheckFailed, Unreachable
+from topologies.health.observation import Observation, look
+from topologies.hosts.engine_state import EngineState
+from topologies.hosts.volume_files import any_image, read_file
+from topologies.plan import outputs
+from topologies.plan.config_files import CA_FILE
+from topologies.plan.nodes import Plan, PlannedNode
+from topologies.provision.preflight.existing_nodes import ShapeChange, own_containers, present_endpoints
+from topologies.provision.preflight.search_indexes import index_problem
+from topologies.reshard.cost import Headroom
+from topologies.reshard.description import consequences, headline, move_lines
+from topologies.reshard.proposal import Unfinished, propose
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access, Credentials, Inventory, NodeEntry
+
+EMPTY_NODE_BYTES = 4_000_000
+"""Memory of a server without keys (2.5 MB measured with Redis 8.0) and some clients, without its backlog."""
+PASSWORD_FILE = "data/admin.password"  # noqa: S105 - a path
+
+
+@dataclass(frozen=True)
+class ChangePreview:
+    """What a change does (`lines`) and why it cannot be made. `change.accept_loss` overrides `losses`, but not `problems`."""
+
+    lines: tuple[str, ...] = ()
+    problems: tuple[str, ...] = ()
+    losses: tuple[str, ...] = ()
+
+
+def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, change: ShapeChange) -> ChangePreview:
+    """Ask the servers and describe what `up` would do."""
+    joining = {node.name for node in change.joining}
+    declared = _declared(plan)
+    staying = tuple(node for node in declared.nodes if node.name not in joining)
+    present = with_extra_nodes(declared.model_copy(update={"nodes": staying}), (*change.leaving, *change.temporary))
+    access = _access(client, state, plan, present)
+    if access is None:
+        problem = f"the configuration volume {plan.config_volume} holds no password, so the servers cannot be asked"
+        return ChangePreview(tuple(_nodes_changed(change)), () if change.only_grows(plan) else (problem,))
+    with Fleet(access) as fleet:
+        observation = look(fleet, present)
+        if refusal := index_problem(fleet, plan, change):
+            return ChangePreview(problems=(refusal,))
+    preview = preview_nodes(plan, change, observation)
+    if not observation.answering or preview.problems or not moves_slots(plan, change, observation):
+        return preview
+    leaving = _data_nodes(change)
+    backlog = plan.spec.replication.backlog if plan.spec.replica_count else 0
+    headroom = Headroom(EMPTY_NODE_BYTES + backlog, plan.spec.memory.maxmemory)
+    served = {node.shard for node in staying}
+    new_primaries = {node.name: headroom for node in plan.primaries if node.shard not in served}
+    drained = without_slots(observation, departure(observation, declared, leaving), leaving)
+    lines, problems = _slot_moves(access, drained, new_primaries)
+    return ChangePreview((*preview.lines, *lines), problems, preview.losses)
+
+
+def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | None:
+    """Why a change would cost data; None when it does not, or when the nodes cannot be asked.
+
+    They may hold too much for a lower memory limit, or keys in databases that are to go, or the only copy of data in a container
+    that is `replaced`.
+
+    The convergence checks this too, but too late: the containers' limits change first, and the kernel kills what exceeds them.
+    A node that restarts meanwhile has the new parameters already.
+    """
+    declared = _declared(plan)
+    present, observation = _look_at_data_nodes(client, state, plan)
+    if observation is None:
+        return None
+    losses = (data_loss(observation, present, node.name) for node in present.nodes if node.container in replaced)
+    return memory_problem(observation, declared) or databases_problem(observation, declared) or next(filter(None, losses), None)
+
+
+def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[PlannedNode]:
+    """Data nodes for which `data_refusal` cannot speak: neither they nor a primary of their shard have the data in memory."""
+    present, observation = _look_at_data_nodes(client, state, plan)
+    loaded = [node for node in observation.nodes if node.info and not node.loading] if observation else []
+    served = {present.node(node.name).shard for node in loaded if node.is_primary}
+    return [node for node in plan.data_nodes if node.shard not in served and all(node.name != seen.name for seen in loaded)]
+
+
+def _look_at_data_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> tuple[Inventory, Observation | None]:
+    """The planned data nodes that exist, and what they say; None when they cannot be asked."""
+    existing = {found.name for found in own_containers(plan, state)}
+    declared = _declared(plan)
+    present = declared.model_copy(update={"nodes": tuple(node for node in declared.data_nodes if node.container in existing)})
+    access = _access(client, state, plan, present) if present.nodes else None
+    if access is None:
+        return present, None
+    with Fleet(access) as fleet:
+        return present, look(fleet, present)
+
+
+def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> ChangePreview:
+    """What a change does apart from moving slots. Pure; `observation` has all existing nodes."""
+    lines = tuple(_nodes_changed(change))
+    if not observation.answering:
+        silent = f"no server answers ({observation.nodes[0].problem})"
+        if change.leaving:
+            problem = (
+                f"{silent}, so it is not known whether nodes can leave; "
+                "undo the change and start the servers with `redis-topologies up`"
+            )
+            return ChangePreview(lines, (problem,))
+        return ChangePreview((*lines, f"what moves is not known yet, because {silent}"))
+    declared = _declared(plan)
+    found = departure(observation, declared, _data_nodes(change))
+    voters = quorum_problems(observation, declared, change.leaving, sum(node.is_sentinel for node in change.joining))
+    lines += tuple(_copies(change, observation, declared))
+    lines += tuple(f"{new} takes over from {old}, which leaves" for old, new in found.switches.items())
+    lines += found.reassigned_lines
+    return ChangePreview(lines, found.obstacles, (*found.problems, *voters))
+
+
+def moves_slots(plan: Plan, change: ShapeChange, observation: Observation) -> bool:
+    """Whether slots have to move to other primaries. Pure."""
+    if plan.spec.topology != "cluster":
+        return False
+    if change.shards not in (None, plan.spec.shard_count):
+        return True
+    return bool(departure(observation, _declared(plan), _data_nodes(change)).drained)
+
+
+def _declared(plan: Plan) -> Inventory:
+    return Inventory.model_validate(outputs.inventory(plan, "", ""))
+
+
+def _data_nodes(change: ShapeChange) -> list[NodeEntry]:
+    return [node for node in change.leaving if not node.is_sentinel]
+
+
+def _slot_moves(
+    access: Access, drained: Collection[str], joining: Mapping[str, Headroom]
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Which slots would move, and what prevents it."""
+    try:
+        proposal = propose(access, dict.fromkeys(drained, 0.0), joining=joining)
+    except Unfinished as error:
+        return (f"{error}. `up` does that too, before it moves anything else",), ()
+    except (CheckFailed, Unreachable) as error:
+        return (), (str(error),)
+    if not proposal.moves:
+        return ("no slot has to move",), ()
+    details = (*move_lines(proposal), *consequences(proposal))
+    return (headline(proposal), *(f"  {line}" for line in details)), proposal.problems
+
+
+def _nodes_changed(change: ShapeChange) -> Iterator[str]:
+    for verb, nodes in (("join", change.joining), ("leave", change.leaving)):
+        if nodes:
+            yield f"{', '.join(node.name for node in nodes)} {verb}{'s' if len(nodes) == 1 else ''}"
+
+
+def _copies(change: ShapeChange, observation: Observation, declared: Inventory) -> Iterator[str]:
+    """How much new replicas of existing shards have to copy. It is an upper limit: memory holds more than keys."""
+    infos = {state.name: state.info for state in observation.nodes}
+    for node in change.joining:
+        used = [info.used_memory_bytes for n in declared.data_nodes if n.shard == node.shard and (info := infos.get(n.name))]
+        if used and not node.is_sentinel:
+            yield f"{node.name} copies its primary's data, at most {format_bytes(max(used))}"
+
+
+def _access(client: docker.DockerClient, state: EngineState, plan: Plan, nodes: Inventory) -> Access | None:
+    """The administrator's access to `nodes` where they run now, from the files that they read; None without a password there."""
+    image = any_image(state, plan)
+    if image is None or all(volume.name != plan.config_volume for volume in state.volumes):
+        return None
+    password = read_file(client, plan.stack, plan.config_volume, image, PASSWORD_FILE)
+    ca = read_file(client, plan.stack, plan.config_volume, image, f"data/{CA_FILE}") if plan.spec.tls.is_on else None
+    if not password:
+        return None
+    present = Inventory.model_validate(outputs.as_present({**nodes.model_dump(), "ca": ca or ""}, present_endpoints(plan, state)))
+    return Access(inventory=present, credentials=Credentials.of({"admin": password.strip()}))

@@ -1,0 +1,20 @@
+"""Refuses new shards while Search indexes exist: those lie outside the keys, so moving slots does not bring them."""
+
+from topologies.data.search_indexes import index_names
+from topologies.plan.nodes import Plan
+from topologies.provision.preflight.existing_nodes import ShapeChange
+from topologies.servers.node_connections import Fleet
+
+
+def index_problem(fleet: Fleet, plan: Plan, change: ShapeChange) -> str | None:
+    """None when no shard is added, or no node has an index."""
+    if not plan.spec.engine.modules or change.shards is None or plan.spec.shard_count <= change.shards:
+        return None
+    answers = fleet.each(lambda link: index_names(link.ask)).values()
+    names = sorted({name for answer in answers if isinstance(answer, set) for name in answer})
+    if not names:
+        return None
+    return (
+        f"a new shard would lack the Search indexes {', '.join(names)}, so searches would miss its keys; drop them with "
+        "FT.DROPINDEX, which keeps the documents, add the shard, and create them again"
+    )

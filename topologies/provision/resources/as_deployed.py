@@ -1,0 +1,39 @@
+"""What the Pulumi program deploys when a command other than `up` runs it; see `stack/pending_edits.py`."""
+
+import json
+
+from topologies.errors import CheckFailed
+from topologies.provision.resources.running_program import running_home
+from topologies.pulumi_cli.state_file import revealed
+from topologies.security.rotation_phases import config_key
+from topologies.spec.fields.monitoring import MonitoringSettings
+from topologies.spec.fields.stack import Spec
+from topologies.stack.deployed_settings import Settings, of_credentials
+from topologies.stack.deployed_spec import deployed_spec, own_changes
+from topologies.stack.kept import CREDENTIALS_TYPE
+from topologies.stack.state_resources import inputs_of, own_resources
+
+MONITORING_TYPE = "pulumi-python:dynamic/redis:Monitoring"
+
+
+def spec_as_deployed(stack: str) -> Spec | None:
+    """None when the declared spec counts: in `up`, and for a stack that is not up."""
+    changes = own_changes(stack)
+    return None if changes is None else deployed_spec(running_home().export(), stack, changes)
+
+
+def settings_as_deployed(stack: str, local: Settings) -> dict[str, str]:
+    """The deployed settings, with those of `local` that the running command has made."""
+    home, own = running_home(), {config_key(stack), *(own_changes(stack) or ())}
+    deployed = of_credentials(home, inputs_of(own_resources(home.export(), stack), CREDENTIALS_TYPE))
+    others = {name: value for name, value in (deployed.values if deployed else local).items() if name not in own}
+    return others | {name: value for name, value in local.items() if name in own}
+
+
+def receivers_as_deployed(stack: str) -> MonitoringSettings:
+    """The deployed spec hides the secrets of its receivers, but the registration has them. Raises CheckFailed."""
+    inputs = revealed(inputs_of(own_resources(running_home().state, stack), MONITORING_TYPE))
+    if not inputs:
+        raise CheckFailed(f"the last `up` of stack {stack} did not finish; run `redis-topologies up --stack {stack}` first")
+    registered = json.loads(inputs["registration"])
+    return MonitoringSettings.model_validate({"alertmanager": registered["receivers"], "heartbeat": registered.get("heartbeat")})

@@ -1,0 +1,108 @@
+"""The container of the backup agent, on volumes that outlive the stack."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import pulumi
+import pulumi_docker as docker
+
+from topologies.backup.docker_objects import (
+    FOREIGN_FILE_CAPABILITIES,
+    HOME,
+    LABEL,
+    LOCAL,
+    archive_volume,
+    home_volume,
+    repository_mount,
+)
+from topologies.backup.job.resource_limits import MEMORY_MIB
+from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NODES
+from topologies.hosts.container import DEFAULT_NETWORK, ROOT, TEMPORARY, ContainerDescription, HealthCheck, Mount, Port
+from topologies.plan.config_files import CONFIG
+from topologies.plan.nodes import CLIENT_IMAGE, Plan, PlannedNode
+from topologies.provision.resources.backup_agent_files import COMMAND, HEALTH, address, container_name
+from topologies.provision.resources.config_volume import config_files
+from topologies.provision.resources.container_resource import container_resource
+from topologies.provision.resources.docker_hosts import HostResources, own_engine, volume_labels
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
+
+READ_NODE_FILES = ["DAC_READ_SEARCH"]
+"""The files of nodes belong to the server's user."""
+
+
+def _own_config(
+    plan: Plan,
+    files: pulumi.Output[dict[str, str]],
+    engine: docker.Provider,
+    image: docker.RemoteImage,
+    parent: pulumi.Resource,
+) -> tuple[str, pulumi.Resource]:
+    """The configuration volume of an agent that runs apart from the nodes, and its files.
+
+    The agent runs on this environment's engine, so that no host takes it down. That engine may be one of the hosts, so the
+    names differ from those there.
+    """
+    name = container_name(plan)
+    own = replace(plan, config_volume=f"{name}-config", carrier=f"{name}-carrier", carrier_labels=plan.labels)
+    opts = pulumi.ResourceOptions(parent=parent, provider=engine)
+    volume = docker.Volume(
+        plan.resource_name("backup-agent-config"), name=own.config_volume, labels=volume_labels(plan.labels), opts=opts
+    )
+    return own.config_volume, config_files(own, LOCAL_HOST, HostResources(engine, image, volume), files, parent)
+
+
+def backup_agent(
+    plan: Plan,
+    network: docker.Network,
+    files: pulumi.Output[dict[str, str]],
+    after: Sequence[pulumi.Resource],
+    guard: pulumi.Resource,
+    parent: pulumi.Resource,
+) -> docker.Container:
+    """The agent runs as root, with capabilities only where it uses another user's files. Its volumes are not Pulumi resources.
+
+    Docker chooses its host name: restic writes that into its locks, and another stack's agent may use the same repository.
+    An agent for point-in-time recovery also reads the nodes' volumes, whose files belong to the server's user.
+    """
+    engine = own_engine(plan, guard, parent) if plan.spec.hosts else None
+    child = pulumi.ResourceOptions(parent=parent, provider=engine)
+    image = docker.RemoteImage(plan.resource_name("client-image"), name=CLIENT_IMAGE, keep_locally=True, opts=child)
+    config_volume = plan.config_volume
+    if engine:
+        config_volume, copied = _own_config(plan, files, engine, image, parent)
+        after = [*after, copied]
+    opts = pulumi.ResourceOptions(parent=parent, provider=engine, depends_on=list(after), delete_before_replace=True)
+    outputs = {CLIENT_IMAGE: image.image_id, plan.network: network.name}
+    return container_resource(plan.resource_name("backup-agent"), _description(plan, config_volume), outputs, opts)
+
+
+def node_mounts(nodes: Sequence[PlannedNode]) -> list[Mount]:
+    return [Mount(node.volume, f"{NODES}/{node.name}") for node in nodes]
+
+
+def _description(plan: Plan, config_volume: str) -> ContainerDescription:
+    settings, is_apart = plan.spec.backup, bool(plan.spec.hosts)
+    mounts = [Mount(config_volume, CONFIG), Mount(home_volume(plan.stack), str(HOME), writable=True)]
+    if source := repository_mount(plan.stack, settings):
+        mounts.append(Mount(source, LOCAL, writable=True))
+    if settings.point_in_time:
+        mounts.append(Mount(archive_volume(plan.stack), str(ARCHIVE), writable=True))
+        mounts += node_mounts(() if is_apart else plan.data_nodes)  # on several hosts, see `file_servers.py`
+    return ContainerDescription(
+        image=CLIENT_IMAGE,
+        command=["python3", "-c", COMMAND],
+        labels={**plan.labels, LABEL: plan.stack},
+        name=container_name(plan),
+        environment={"HOME": TEMPORARY},
+        user=ROOT,
+        capabilities=FOREIGN_FILE_CAPABILITIES if settings.is_folder else READ_NODE_FILES if settings.point_in_time else (),
+        mounts=mounts,
+        network=DEFAULT_NETWORK if is_apart else plan.network,
+        address=None if is_apart else address(plan),
+        ports=[Port(AGENT_METRICS_PORT, plan.agent_port)] if is_apart else (),
+        memory_mib=MEMORY_MIB,
+        tmp_mib=512,  # restic assembles its packs there
+        restart="unless-stopped",
+        health=HealthCheck(HEALTH, interval_seconds=30, timeout_seconds=5, retries=2),
+    )

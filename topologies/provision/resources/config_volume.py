@@ -1,0 +1,77 @@
+"""The configuration files of a stack, on a volume that its nodes mount read-only. They keep running while files change."""
+
+import hashlib
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import pulumi
+import pulumi_docker as docker
+from pulumi.dynamic import Resource
+
+from topologies.hosts.container import IMAGE_VOLUME
+from topologies.plan.config_files import CONFIG, files_on_host, shared_files
+from topologies.plan.nodes import Plan
+from topologies.providers import FilesProvider
+from topologies.provision.resources.docker_hosts import HostResources, delayed, label_args
+
+
+class Files(Resource, module="redis", name="Files"):
+    """The files on the volume.
+
+    The Docker provider could upload them through a container, too. It does that one by one, which takes longer than starting the
+    nodes.
+    """
+
+    def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
+        super().__init__(FilesProvider(), name, props, opts)
+
+
+def config_files(
+    plan: Plan,
+    docker_host: str,
+    host: HostResources,
+    files: pulumi.Output[dict[str, str]],
+    parent: pulumi.Resource,
+    guards: Sequence[pulumi.Resource] = (),
+) -> Files:
+    """The shared scripts, and those of `files` that the nodes on a Docker host need. The carrier waits for `guards`."""
+    complete: pulumi.Output[dict[str, str]] = pulumi.Output.secret(
+        files.apply(lambda known: shared_files() | files_on_host(plan, docker_host, known))
+    )
+    props = {
+        "stack": plan.stack,
+        "volume": host.config.name,
+        "image": host.image.image_id,
+        "files": complete,
+        "digest": complete.apply(digest),
+        "carrier": _carrier(plan, docker_host, host, parent, guards).id,
+    }
+    engine = {"engine": plan.spec.hosts[docker_host].docker} if docker_host in plan.spec.hosts else {}
+    return Files(plan.shared_resource_name("files", docker_host), {**props, **engine}, pulumi.ResourceOptions(parent=parent))
+
+
+def _carrier(
+    plan: Plan, docker_host: str, host: HostResources, parent: pulumi.Resource, guards: Sequence[pulumi.Resource]
+) -> docker.Container:
+    """A container that is never started. It holds the volume, and its labels tell the next `up` what this one was to reach."""
+    return docker.Container(
+        plan.shared_resource_name("carrier", docker_host),
+        name=delayed(guards, plan.carrier),
+        image=host.image.image_id,
+        entrypoints=["true"],
+        start=False,
+        must_run=False,
+        network_mode="none",
+        tmpfs={IMAGE_VOLUME: "size=1m"},  # instead of an anonymous volume; no reason to replace a carrier without it
+        labels=label_args(plan.carrier_labels),
+        volumes=[docker.ContainerVolumeArgs(volume_name=host.config.name, container_path=CONFIG)],
+        opts=pulumi.ResourceOptions(
+            parent=parent, provider=host.provider, delete_before_replace=True, ignore_changes=["tmpfs", "logOpts", "ulimits"]
+        ),
+    )
+
+
+def digest(files: Mapping[str, str]) -> str:
+    """Changes with every file. It reveals nothing about the secrets in them, which are random."""
+    return hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()

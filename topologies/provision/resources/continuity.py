@@ -1,0 +1,109 @@
+"""What the Pulumi program takes from a stack's earlier life: its generation, its settings, and the secrets of kept data."""
+
+import atexit
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
+
+import docker
+import pulumi
+
+from topologies.errors import InvalidInput, ToolkitError, Unreachable
+from topologies.hosts.state_guard import StateGuard
+from topologies.provision.resources.as_deployed import settings_as_deployed
+from topologies.provision.resources.running_program import running_home
+from topologies.provision.resources.topology import TopologyArgs
+from topologies.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack import deployed_settings, kept
+from topologies.stack.deployed_settings import SECRET, Deployed, Settings
+from topologies.stack.deployed_spec import own_changes
+from topologies.stack.stack_config import StackConfig
+
+
+def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClient], change: str) -> str:
+    """The generation of this update; empty in a program that cannot read its own state. Raises OlderState.
+
+    Pulumi lets the program exit after the last step, so that is when the Docker hosts get their copy of the state.
+    """
+    home = running_home()
+    if not home.is_callable:
+        return ""
+    try:
+        home.export()
+    except (NoStack, NoPassphrase):  # an inline program gets neither the backend nor the passphrase of its workspace
+        return ""
+    guard = StateGuard(home, stack, owner, engines)
+    generation = guard.require_current(change)
+    if not pulumi.runtime.is_dry_run():
+        atexit.register(guard.save)
+    return str(generation)
+
+
+def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> TopologyArgs:
+    """`args` with what a stack that is down has kept. `settings` are those of a spec file; a program declares its own.
+
+    Raises ToolkitError when the settings are outdated, or the kept secrets cannot be read.
+    """
+    stack = args.plan.stack
+    home = running_home()
+    args = replace(args, pulumi_stack=str(home.name))
+    if settings is not None:
+        values = {key: SECRET if _is_secret(key) else value for key, value in settings.items()}
+        if own_changes(stack) is not None:
+            values = settings_as_deployed(stack, values)
+        args = replace(args, settings=Deployed(values=values, file=StackConfig(stack, home.workspace.folder).file_id()))
+    if args.existing or not (args.has_kept_data or args.settings):
+        return args
+    record, in_state = _remains(home, stack, args.has_kept_data)
+    if kept.CONVERGENCE_TYPE in in_state:  # only its containers were removed; a record is from an earlier `down`
+        return args
+    has_passwords = kept.CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
+    if record and args.settings and not has_passwords:
+        _require_same_stack(home, args, args.settings.values, record)
+    if args.has_kept_data and not (record or has_passwords):
+        pulumi.log.warn(
+            f"this Pulumi stack has no passwords for the kept data of stack {stack}, so it gets new ones, and with TLS a new "
+            "certificate authority; give applications the new output `connection`"
+        )
+    return replace(args, kept_secrets=_secrets(home, stack, record)) if record and args.has_kept_data else args
+
+
+def _remains(home: PulumiStack, stack: str, has_kept_data: bool) -> tuple[kept.Kept | None, frozenset[str]]:
+    """The record of a stack without containers, and the types of its resources that are still in the state."""
+    if not home.is_callable:
+        return None, frozenset()
+    try:
+        record = kept.read_record(home, stack)
+    except NoStack:  # an inline program does not get the backend of its workspace
+        return None, frozenset()
+    return record, kept.types_in_state(home, stack) if record or has_kept_data else frozenset()
+
+
+def _require_same_stack(home: PulumiStack, args: TopologyArgs, settings: Settings, record: kept.Kept) -> None:
+    """What `CredentialsProvider` checks while a stack is up."""
+    stack = args.plan.stack
+    if reason := deployed_settings.refusal(
+        StackConfig(stack, home.workspace.folder), settings, deployed_settings.of_record(home, record)
+    ):
+        raise InvalidInput(reason)
+    if (record.engines == (LOCAL_HOST,)) == bool(args.plan.spec.hosts):
+        raise InvalidInput(
+            f"stack {stack} cannot change between one Docker engine and several hosts: it would start without the data that "
+            f"it has kept. Set `hosts` back, or leave that data behind: {kept.removal_command(stack)} --stack {stack}"
+        )
+
+
+def _is_secret(key: str) -> bool:
+    return pulumi.runtime.config.is_config_secret(f"{pulumi.get_project()}:{key}")
+
+
+def _secrets(home: PulumiStack, stack: str, record: kept.Kept) -> dict[str, Any]:
+    try:
+        return kept.decrypt(home, record)
+    except ToolkitError as error:
+        raise Unreachable(
+            f"the passwords of the kept data of stack {stack} cannot be decrypted: {error}. To go on with new passwords: "
+            f"{kept.removal_command(stack)} --stack {home.name}"
+        ) from None

@@ -1,0 +1,65 @@
+"""Provides every image that a stack needs before its plan is made, so that all checks see the real ones."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.engine_state import EngineState
+from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
+from topologies.hosts.images.image_recipes import ENDPOINT_IMAGE, MONITORING_IMAGE
+from topologies.hosts.images.provide import provide_image, provide_on_hosts
+from topologies.plan.nodes import CLIENT_IMAGE, image_of
+from topologies.progress import Report
+from topologies.provision.resources.running_program import running_home
+from topologies.pulumi_cli.failures import NoStack
+from topologies.spec.engine_versions import UNRECORDED_VERSIONS, release
+from topologies.spec.fields.stack import Spec
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.kept import CONVERGENCE_TYPE
+
+
+def with_images(
+    spec: Spec, stack: str, clients: Mapping[str, Any], states: Sequence[EngineState], report: Report
+) -> tuple[Spec, tuple[EngineState, ...]]:
+    """The spec with its engine settled, and the states with the node image under the name that the spec has for it.
+
+    Raises Unreachable and InvalidInput.
+    """
+    former = former_engine(spec, stack, clients, states, report) or _deployed_engine(stack)
+    spec = with_engine(spec, stack, clients, report, former)
+    _provide_helpers(spec, clients, report)
+    image = image_of(spec)
+    return spec, tuple(
+        replace(state, images={**state.images, image: clients[state.docker_host].api.inspect_image(image)["Id"]})
+        for state in states
+    )
+
+
+def _deployed_engine(stack: str) -> FormerEngine | None:
+    """What Pulumi's state records: a stack whose volumes are gone or empty is not a new one."""
+    home = running_home()
+    try:
+        resources = (home.export().get("deployment") or {}).get("resources") or () if home.is_callable else ()
+    except NoStack:  # an inline program does not get the backend of its workspace
+        return None
+    inventories = (resource["outputs"].get("inventory") for resource in resources if resource["type"] == CONVERGENCE_TYPE)
+    inventory = next((found for found in inventories if found and found["stack"] == stack), None)
+    if inventory is None:
+        return None
+    engine = inventory["engine"]
+    version = inventory["spec"].get("engine", {}).get("version") or UNRECORDED_VERSIONS[engine["name"]]
+    return FormerEngine(release(engine["name"], version), engine["image"], tuple(engine.get("modules", ())))
+
+
+def _provide_helpers(spec: Spec, clients: Mapping[str, Any], report: Report) -> None:
+    """The backup agent and monitoring run on the engine of this environment, also for a stack on other hosts."""
+    here = {CLIENT_IMAGE: spec.backup.needs_agent, MONITORING_IMAGE: spec.monitoring is not None}
+    beside_nodes = {CLIENT_IMAGE: bool(spec.hosts), ENDPOINT_IMAGE: spec.endpoint is not None}
+    for image in (image for image, is_needed in here.items() if is_needed):
+        provide_image(clients.get(LOCAL_HOST) or docker_client(LOCAL_HOST), image, report)
+    for image in (image for image, is_needed in beside_nodes.items() if is_needed):
+        if spec.hosts:
+            provide_on_hosts([spec.hosts[name].docker for name in clients], image, report)
+        else:
+            provide_image(clients[LOCAL_HOST], image, report)

@@ -1,0 +1,478 @@
+"""The Pulumi resources of a stack.
+
+All topologies share one component type, so that a stack can change its topology without replacing its nodes. `component.py` has
+the classes for programs.
+"""
+
+import json
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from operator import ne
+from pathlib import Path
+from typing import Any
+
+import pulumi
+import pulumi_docker as docker
+from pulumi.dynamic import Resource
+
+from topologies.endpoint.layout import planned_endpoints
+from topologies.plan import outputs
+from topologies.plan.certificates import NodeCertificates, certified_names
+from topologies.plan.config_files import stack_files
+from topologies.plan.nodes import Plan, PlannedNode
+from topologies.providers import (
+    CertificatesProvider,
+    ClosingProvider,
+    ConvergenceProvider,
+    CredentialsProvider,
+    GateProvider,
+    RestorationProvider,
+)
+from topologies.provision.resources.config_volume import config_files, digest
+from topologies.provision.resources.docker_hosts import HostResources, delayed, host_resources, stack_network
+from topologies.provision.resources.endpoint import endpoint_containers
+from topologies.provision.resources.node_resources import container_revision, data_volume, node_container
+from topologies.provision.resources.primary import published_primary
+from topologies.security.acl_rules import user_names
+from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
+from topologies.servers.tls_handshake import fingerprint
+from topologies.spec.fields.monitoring import MonitoringSettings
+from topologies.stack.deployed_settings import Deployed
+from topologies.stack.inventory import NodeEntry
+from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.stack_config import StackConfig
+
+KEPT_FRAMES = 8
+"""Pulumi's own for a resource, and the line that declares it."""
+
+
+class Credentials(Resource, module="redis", name="Credentials"):
+    """Passwords of the stack's users. `logins` tells what may be known of them; stacks of earlier releases have none.
+
+    Everything else needs them. So this resource also refuses other names, other Docker hosts and outdated settings, before
+    anything is changed. `inputs` are the optional ones of `CredentialsProvider`.
+    """
+
+    passwords: pulumi.Output[dict[str, str]]
+    logins: pulumi.Output[dict[str, Any] | None]
+
+    def __init__(
+        self,
+        name: str,
+        stack: str,
+        users: Sequence[str],
+        rotation: Mapping[str, Any],
+        inputs: Mapping[str, Any],
+        opts: pulumi.ResourceOptions,
+    ) -> None:
+        props = {
+            "stack": stack,
+            "users": list(users),
+            "rotation": rotation or None,
+            "passwords": None,
+            "valid": None,
+            "logins": None,
+        }
+        super().__init__(CredentialsProvider(), name, {**props, **{name: value for name, value in inputs.items() if value}}, opts)
+
+
+class Certificates(Resource, module="redis", name="Certificates"):
+    """The certificate authority of the stack, and a certificate for each node."""
+
+    ca: pulumi.Output[str]
+    nodes: pulumi.Output[dict[str, str]]
+
+    def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
+        super().__init__(
+            CertificatesProvider(), name, {**props, "ca": None, "nodes": None, "authority": None, "authorities": None}, opts
+        )
+
+
+class Convergence(Resource, module="redis", name="Convergence"):
+    """The servers as declared: cluster formed, replicas in sync, sentinels watching."""
+
+    version: pulumi.Output[str]
+
+    def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
+        super().__init__(ConvergenceProvider(), name, {**props, "version": None}, opts)
+
+
+class Gate(Resource, module="redis", name="Gate"):
+    """Delays the replacement of a node's container until `earlier` ones are done and the stack can do without the node."""
+
+    def __init__(
+        self, name: str, node: str, props: dict[str, Any], earlier: Sequence[pulumi.Resource], opts: pulumi.ResourceOptions
+    ) -> None:
+        super().__init__(GateProvider(), name, {"node": delayed(earlier, node), **props}, opts)
+
+
+class Closing(Resource, module="redis", name="Closing"):
+    """Applications are kept out of a new stack until it has the data of its backup."""
+
+    def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
+        super().__init__(ClosingProvider(), name, props, opts)
+
+
+class Restoration(Resource, module="redis", name="Restoration"):
+    """The backup that a new stack starts with."""
+
+    outcome: pulumi.Output[str]
+
+    def __init__(self, name: str, props: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
+        super().__init__(RestorationProvider(), name, {**props, "outcome": None}, opts)
+
+
+@dataclass(frozen=True)
+class TopologyArgs:
+    """`existing` are containers that exist already, in the order in which they are replaced; new ones start at once.
+
+    `images` has the image of those that are as planned otherwise, on their planned host. `leaving` are running nodes that are
+    not planned any more. `shards` is the number of shards that the last `up` aimed for. `rotations` are passwords and
+    certificates that were or are being replaced. `absent` are Docker hosts that do not answer. `present` tells where nodes are
+    reached until they are replaced, as far as that is not where they are planned (existing_nodes.py).
+    `agent_engine` is where the backup agent of a stack on several hosts runs. `has_kept_data` says that volumes without a
+    container were used before. `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the
+    `kept_secrets` of that data. `generation` is that of this update (`stack/generation.py`). `receivers` replace those of a spec
+    whose secrets are hidden.
+    """
+
+    plan: Plan
+    existing: Sequence[str] = ()
+    leaving: Sequence[NodeEntry] = ()
+    shards: int | None = None
+    rotations: Rotations = NO_ROTATIONS
+    absent: Sequence[str] = ()
+    present: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    agent_engine: Mapping[str, str] = field(default_factory=dict)
+    images: Mapping[str, str] = field(default_factory=dict)
+    has_kept_data: bool = False
+    pulumi_stack: str = ""
+    settings: Deployed | None = None
+    kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    generation: str = ""
+    receivers: MonitoringSettings | None = None
+    with_ulimits: frozenset[str] = frozenset()
+    """Nodes and endpoints whose containers have the declared ulimits."""
+
+    def kept(self, *names: str) -> pulumi.Output[str] | None:
+        """Some of the kept secrets as an input; None without any."""
+        found = {name: self.kept_secrets[name] for name in names if name in self.kept_secrets}
+        return pulumi.Output.secret(json.dumps(found)) if found else None
+
+    @property
+    def absence(self) -> dict[str, list[str]]:
+        """Absent hosts with nodes or an endpoint as an input, which ordinary updates do not have."""
+        with_endpoint = {entry.docker_host for entry in planned_endpoints(self.plan)}.intersection(self.absent)
+        hosts = sorted(with_endpoint.union(self.plan.hosts_with_nodes(self.absent)))
+        return {"absent": hosts} if hosts else {}
+
+    def at_gate(self, node: PlannedNode, later: Sequence[PlannedNode], stack: Mapping[str, Any]) -> str:
+        """The stack as the gate of a node finds it: this one and `later` ones have not been replaced yet.
+
+        As JSON, which Pulumi passes on as it is. It would convert every single value of an inventory, again for every node.
+        """
+        present = {one.name: self.present[one.name] for one in (node, *later) if one.name in self.present}
+        moves = {"moves": True} if "docker_host" in present.get(node.name, {}) else {}
+        inventory = outputs.as_present(stack["inventory"], present)
+        leaving = [one.model_dump() for one in self.leaving]
+        return json.dumps({**stack, "inventory": inventory, "leaving": leaving, **moves, **self.absence})
+
+
+@contextmanager
+def _short_stack_traces() -> Iterator[None]:
+    """Pulumi keeps the stack trace of every resource, up to its own start, in the state: a sixth of it."""
+    before = getattr(sys, "tracebacklimit", None)
+    sys.tracebacklimit = KEPT_FRAMES
+    try:
+        yield
+    finally:
+        if before is None:
+            del sys.tracebacklimit
+        else:
+            sys.tracebacklimit = before
+
+
+class Topology(pulumi.ComponentResource):
+    """A stack: network, volumes, carrier, nodes, convergence. What uses `connection` or `network` waits until it is ready."""
+
+    inventory: pulumi.Output[dict[str, Any]]
+    """Nodes, addresses and settings, without secrets; every command starts from it."""
+    credentials: pulumi.Output[dict[str, str]]
+    """Passwords by user; a secret."""
+    connection: pulumi.Output[dict[str, Any]]
+    """What an application needs to connect, `inside` the stack's network and on the Docker `host`; a secret."""
+    network: pulumi.Output[str]
+    """Name of the stack's Docker network, which containers of applications join."""
+
+    @_short_stack_traces()
+    def __init__(self, name: str, args: TopologyArgs, opts: pulumi.ResourceOptions | None = None) -> None:
+        super().__init__(COMPONENT_TYPE, name, None, opts)
+        plan = args.plan
+        base = _foundation(args, self)
+        containers = _nodes(args, base, self)
+        endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self, args.with_ulimits)
+        convergence = _convergence(args, base, [*containers, *endpoints], self)
+        _back_up(plan, base, convergence, self)
+        primary = published_primary(plan, base.stack, containers, convergence, self)
+        passwords = base.credentials.passwords
+        found = pulumi.Output.all(
+            base.image_id, convergence.version, base.ca, base.fingerprints, base.credentials.logins, primary
+        )
+        self.inventory = found.apply(lambda known: outputs.inventory(plan, *known))
+        last = _restoration(plan, self.inventory, passwords, convergence, self) or convergence
+        if plan.spec.monitoring is not None:
+            from topologies.provision.resources.monitoring import watch  # noqa: PLC0415 - slow, and not every stack is monitored
+
+            watch(plan, args.receivers or plan.spec.monitoring, base.hosts, self.inventory, passwords, convergence, self)
+        self.credentials = pulumi.Output.secret(passwords)
+        # A URN is known in previews, too, so a change of the stack does not look like a change of what uses it.
+        # After a failure it raises, and Pulumi keeps the stack's previous outputs.
+        self.network = last.urn.apply(lambda _urn: delayed([last], plan.network))
+        ready = pulumi.Output.all(passwords, base.ca, primary, self.network)
+        self.connection = pulumi.Output.secret(ready.apply(lambda known: outputs.connection(plan, *known[:3])))
+        self.register_outputs({"inventory": self.inventory, "credentials": self.credentials, "connection": self.connection})
+
+
+@dataclass(frozen=True)
+class _Foundation:
+    """What exists before any container starts.
+
+    `configurations` copy `files` to each Docker host. `declared` is the inventory without what only running servers can tell.
+    `stack` is a secret with that and the passwords, as gates need it.
+    """
+
+    credentials: Credentials
+    hosts: Mapping[str, HostResources]
+    network: docker.Network
+    ca: pulumi.Output[str]
+    fingerprints: pulumi.Output[dict[str, str]]
+    files: pulumi.Output[dict[str, str]]
+    agent_files: pulumi.Output[dict[str, str]]
+    configurations: Sequence[pulumi.Resource]
+    declared: pulumi.Output[dict[str, Any]]
+    stack: pulumi.Output[dict[str, Any]]
+
+    @property
+    def image_id(self) -> pulumi.Output[str]:
+        return next(iter(self.hosts.values())).image.image_id
+
+
+def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
+    plan = args.plan
+    credentials = _credentials(args, parent)
+    passwords, logins = credentials.passwords, credentials.logins
+    hosts = host_resources(plan, args.absent, credentials, parent)
+    network = stack_network(plan, next(iter(hosts)), credentials, parent)
+    ca, certificates = _certificates(args, parent)
+    # Derived from a secret, and public all the same.
+    shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
+    files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
+        lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3])
+    )
+    of_agent, beside_nodes = _agent_files(plan, passwords, ca)
+    all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
+    # A carrier's labels tell the next update what this one was to reach, so a refused update must not replace it.
+    guards = [credentials] if args.existing else []
+    configurations = [config_files(plan, name, host, all_files, parent, guards) for name, host in hosts.items()]
+    declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
+    # Once for all gates: `Output.all` makes an output of every single value in it.
+    stack = pulumi.Output.all(inventory=declared, credentials=passwords, surge=_surge(plan), image=plan.image)
+    return _Foundation(
+        credentials, hosts, network, ca, shown, files, of_agent, configurations, declared, pulumi.Output.secret(stack)
+    )
+
+
+def _surge(plan: Plan) -> list[dict[str, Any]]:
+    return [outputs.entry(node) for node in plan.surge]
+
+
+def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> list[docker.Container]:
+    """Volume, gate and container of each node. Missing nodes start first, all at once; existing ones follow one by one."""
+    plan, hosts = args.plan, base.hosts
+    positions = {container: position for position, container in enumerate(args.existing, start=1)}
+    reachable = [node for node in plan.replacement_order if node.docker_host in hosts]
+    nodes = sorted(reachable, key=lambda node: positions.get(node.container, 0))
+    volumes = {node.name: data_volume(plan, node, parent, hosts[node.docker_host].provider) for node in nodes}
+    before_nodes = [*base.configurations, *_closing(plan, args.existing, volumes, base.image_id, parent)]
+    at_gates = _at_gates(args, nodes, hosts, base.stack)
+    created: dict[str, docker.Container] = {}
+    missing: list[docker.Container] = []
+    previous: list[docker.Container] = []
+    for node in nodes:
+        exists = node.container in positions
+        gate = Gate(
+            plan.resource_name(f"{node.name}-gate"),
+            node.name,
+            at_gates[node.name],
+            # A gate may start temporary replicas, which need their files.
+            [*base.configurations, *missing, *previous] if exists else [],
+            pulumi.ResourceOptions(parent=parent, depends_on=[base.credentials]),
+        )
+        after = [*before_nodes, gate]
+        created[node.name] = node_container(
+            plan, node, hosts[node.docker_host], base.network, volumes[node.name], after, parent, node.name in args.with_ulimits
+        )
+        if exists:
+            previous = [created[node.name]]
+        else:
+            missing.append(created[node.name])
+    # Always in the same order: the convergence runs again when this list changes.
+    return [created[node.name] for node in reachable]
+
+
+def _convergence(
+    args: TopologyArgs, base: _Foundation, containers: Sequence[docker.Container], parent: pulumi.Resource
+) -> Convergence:
+    props: dict[str, Any] = {
+        "inventory": base.declared,
+        "credentials": pulumi.Output.secret(base.credentials.passwords),
+        "revisions": {"containers": [container.id for container in containers], "files": base.files.apply(digest)},
+        # Leaving nodes are no resources any more. Pulumi deletes them last, after the convergence has emptied them.
+        "standing": {
+            "leaving": [node.model_dump() for node in args.leaving],
+            "shards": args.shards,
+            "surge": _surge(args.plan),
+            **args.absence,
+        },
+        **({"pulumi_stack": args.pulumi_stack} if args.pulumi_stack else {}),
+    }
+    opts = pulumi.ResourceOptions(parent=parent, depends_on=list(containers))
+    return Convergence(args.plan.resource_name("convergence"), props, opts)
+
+
+def _restoration(
+    plan: Plan,
+    inventory: pulumi.Output[dict[str, Any]],
+    passwords: pulumi.Output[dict[str, str]],
+    convergence: pulumi.Resource,
+    parent: pulumi.Resource,
+) -> Restoration | None:
+    source = plan.spec.restore_from
+    if source is None:
+        return None
+    props: dict[str, Any] = {
+        "inventory": inventory,
+        "credentials": pulumi.Output.secret(passwords),
+        "source": source.model_dump(mode="json"),
+    }
+    return Restoration(plan.resource_name("restoration"), props, pulumi.ResourceOptions(parent=parent, depends_on=[convergence]))
+
+
+def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
+    plan = args.plan
+    credentials = Credentials(
+        plan.resource_name("credentials"),
+        plan.stack,
+        user_names(plan.spec),
+        args.rotations.for_passwords,
+        {
+            "docker_hosts": {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
+            "agent_engine": dict(args.agent_engine),
+            "settings": args.settings and args.settings.model_dump_json(),
+            "spec": args.generation and plan.spec.model_dump_json(),
+            "generation": args.generation,
+            "kept": args.kept("passwords", "valid", "logins"),
+        },
+        pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),
+    )
+    if (settings := args.settings) and not pulumi.runtime.is_dry_run():
+        # Once this resource exists, the state has the settings.
+        credentials.id.apply(lambda _id: StackConfig(plan.stack, Path.cwd()).note_base(settings.values))
+    return credentials
+
+
+def _at_gates(
+    args: TopologyArgs, nodes: Sequence[PlannedNode], hosts: Mapping[str, HostResources], stack: pulumi.Output[dict[str, Any]]
+) -> dict[str, dict[str, Any]]:
+    """The inputs of each node's gate, see `GateProvider`. Unless nodes get other places or ports, all find the same stack."""
+    inputs: dict[str, dict[str, Any]] = {}
+    first: pulumi.Output[str] | None = None
+    for number, node in enumerate(nodes, start=1):
+        image_id = hosts[node.docker_host].image.image_id
+        revision = image_id.apply(partial(container_revision, args.plan, node))
+        inputs[node.name] = {"revision": revision}
+        if node.container not in args.existing:
+            inputs[node.name]["is_missing"] = True
+            continue
+        inputs[node.name]["is_due"] = image_id.apply(partial(ne, args.images.get(node.container)))
+        if first is None or args.present:
+            inputs[node.name]["stack"] = stack.apply(partial(args.at_gate, node, nodes[number:]))
+            first = revision
+        else:
+            inputs[node.name]["stack_of"] = first
+    return inputs
+
+
+def _closing(
+    plan: Plan,
+    existing: Sequence[str],
+    volumes: Mapping[str, docker.Volume],
+    image_id: pulumi.Output[str],
+    parent: pulumi.Resource,
+) -> list[pulumi.Resource]:
+    """What keeps applications out of a new stack that begins with a backup."""
+    source = plan.spec.restore_from
+    if source is None:
+        return []
+    inputs: dict[str, Any] = {
+        "volumes": [] if existing else [volumes[node.name].name for node in plan.data_nodes],
+        "image": image_id,
+        "source": source.model_dump(mode="json"),
+    }
+    if plan.spec.hosts:
+        inputs["engines"] = {node.volume: plan.spec.hosts[node.docker_host].docker for node in plan.data_nodes}
+    return [Closing(plan.resource_name("closing"), inputs, pulumi.ResourceOptions(parent=parent))]
+
+
+def _back_up(plan: Plan, base: _Foundation, convergence: pulumi.Resource, parent: pulumi.Resource) -> None:
+    """Start the backup agent, if the spec needs one."""
+    if not plan.spec.backup.needs_agent:
+        return
+    from topologies.provision.resources.backup_agent import backup_agent  # noqa: PLC0415 - slow, and not every stack has one
+
+    # An agent that archives reads the nodes' volumes, and starts when the servers write their files as declared.
+    after = [*base.configurations, convergence] if plan.spec.backup.point_in_time else base.configurations
+    backup_agent(plan, base.network, base.agent_files, after, base.credentials, parent)
+    if plan.file_server_port:
+        from topologies.provision.resources.file_servers import file_servers  # noqa: PLC0415
+
+        file_servers(plan, base.hosts, after, parent)
+
+
+def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.Output[str], pulumi.Output[dict[str, str]]]:
+    """The trusted certificates, and each node's own with its private key; nothing without TLS."""
+    plan = args.plan
+    if not plan.spec.tls.is_on:
+        return pulumi.Output.from_input(""), pulumi.Output.from_input({})
+    from topologies.security.ca_folder import ca_folder  # noqa: PLC0415 - slow, and not every stack has TLS
+
+    folder = ca_folder(plan.spec)
+    optional = {
+        "ca_folder": str(folder) if folder else None,
+        "rotation": args.rotations.for_certificates,
+        "kept": args.kept("authority", "authorities"),
+    }
+    issued = Certificates(
+        plan.resource_name("certificates"),
+        {"stack": plan.stack, "names": certified_names(plan), **{name: value for name, value in optional.items() if value}},
+        pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["nodes", "authority", "authorities"]),
+    )
+    return issued.ca, issued.nodes
+
+
+def _agent_files(
+    plan: Plan, passwords: pulumi.Output[dict[str, str]], ca: pulumi.Output[str]
+) -> tuple[pulumi.Output[dict[str, str]], pulumi.Output[dict[str, str]]]:
+    """The files of the backup agent, and what backups need beside the nodes. Without `hosts` the agent itself is there."""
+    nothing: pulumi.Output[dict[str, str]] = pulumi.Output.from_input({})
+    if not plan.spec.backup.needs_agent:
+        return nothing, nothing
+    from topologies.provision.resources.backup_agent_files import agent_files, file_server_files  # noqa: PLC0415 - slow
+
+    files: pulumi.Output[dict[str, str]] = pulumi.Output.all(passwords, ca).apply(lambda known: agent_files(plan, *known))
+    if not plan.spec.hosts:
+        return files, files
+    return files, passwords.apply(file_server_files) if plan.file_server_port else nothing
