@@ -14,6 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from itertools import groupby
 from pathlib import Path
 
 from tests.release.results import FAILED, NOT_RUN, PASSED, Results
@@ -45,9 +46,10 @@ def run_suite(steps: Sequence[Step], folder: Path, must_stop: Callable[[], bool]
                 print(results.line(step.name), "" if result.outcome == PASSED else f"(see {step.log(folder)})", flush=True)
 
     pending = [step for step in steps if results.of(step.name).outcome == NOT_RUN]
-    work(deque(step for step in pending if step.is_alone), 0)
-    with ThreadPoolExecutor(WORKERS) as pool:
-        list(pool.map(work, [deque(step for step in pending if not step.is_alone)] * WORKERS, range(WORKERS)))
+    for is_alone, group in groupby(pending, lambda step: step.is_alone):
+        workers = 1 if is_alone else WORKERS
+        with ThreadPoolExecutor(workers) as pool:
+            list(pool.map(work, [deque(group)] * workers, range(workers)))
 
     print(f"\n{results.table([step.name for step in steps])}")
     outcomes = {results.of(step.name).outcome for step in steps}
@@ -65,7 +67,7 @@ def run_release(commit: str) -> ExitCode:
     except BlockingIOError:
         print("the suite is running in this checkout already; wait for it, or stop it with Ctrl-C", file=sys.stderr)
         return ExitCode.BUSY
-    steps = [MAKE_TEST, *marked_steps()]
+    steps = [MAKE_TEST, *sorted(marked_steps(), key=lambda step: step.is_alone)]
     signal.signal(signal.SIGINT, lambda *_: interrupted.set())  # the steps get it too, and remove their stacks
     print(f"{len(steps)} steps on commit {commit[:12]}; their logs are in {folder}", flush=True)
     code = run_suite(steps, folder, lambda: interrupted.is_set() or not is_at(commit))
