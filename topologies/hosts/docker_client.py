@@ -21,6 +21,7 @@ from topologies.hosts import podman
 from topologies.hosts.docker_context import DockerEndpoint, chosen_endpoint
 from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
+from topologies.real_time import monotonic
 from topologies.spec.host_names import LOCAL_HOST
 
 if TYPE_CHECKING:  # the models take long to load, and this module is on the way of every first `pulumi up`
@@ -29,6 +30,8 @@ if TYPE_CHECKING:  # the models take long to load, and this module is on the way
 LOCAL_SCHEMES = ("unix://", "npipe://")
 SSH = "ssh://"
 CONNECT_SECONDS = 5.0
+IDLE_SECONDS = 2.0
+"""A connection to another machine is not reused after this time: if that has rebooted meanwhile, it still looks open."""
 TIMEOUT_SECONDS = 120
 """Limit for one answer: stopping a node takes up to its stop timeout."""
 
@@ -71,6 +74,7 @@ class _Connection(docker.APIClient):
 
     address = ""
     is_podman = False
+    _last_request = 0.0
 
     def prepare_request(self, request: requests.Request) -> requests.PreparedRequest:
         # No proxy, and no REQUESTS_CA_BUNDLE in place of the engine's ca.pem. Set here: the constructor sends a request.
@@ -78,6 +82,9 @@ class _Connection(docker.APIClient):
         return super().prepare_request(request)
 
     def send(self, request: requests.PreparedRequest, **options: Any) -> requests.Response:
+        previous, self._last_request = self._last_request, monotonic()
+        if self.address.startswith("tcp://") and self._last_request - previous > IDLE_SECONDS:
+            self.get_adapter(str(request.url)).close()
         try:
             response = super().send(request, **options)
         except requests.RequestException as error:
