@@ -13,6 +13,7 @@ from topologies.health.problem_types import ClusterProblem, InterruptedReshard
 from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
 from topologies.hosts.node_containers import Containers
 from topologies.reshard.journal import Journal, JournalState
+from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import SLOT_COUNT
@@ -89,6 +90,6 @@ def _count_keys(access: Access, name: str) -> dict[int, int]:
     """Keys by slot of a primary, whether it owns the slot or not."""
     link = KeyLink(access, access.inventory.node(name))
     try:
-        return count_keys(link, range(SLOT_COUNT))
+        return count_keys(link, range(SLOT_COUNT)) | count_hidden_keys(link)
     finally:
         link.close()

@@ -27,6 +27,7 @@ from topologies.reshard.slot_link import SlotLink
 from topologies.reshard.slot_ownership import assign
 from topologies.reshard.slot_plan import Move
 from topologies.reshard.throttle import ClientWaits, Limits, SourceThrottle, measure_waits, slow_wait, usual_waits
+from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, info_fields
@@ -83,6 +84,7 @@ class KeyMover:
         self._progress = progress
         self._limits = limits
         self._report = report
+        self._hidden_keys: dict[str, dict[int, int]] = {}
         self._node_timeout = node_timeout_seconds or declared_seconds
         self._most_commands = max(2, int(declared_seconds * 500 / SILENCE_MS / MOVERS_PER_SOURCE))
         self._throttles: dict[str, SourceThrottle] = {}
@@ -207,7 +209,9 @@ class KeyMover:
             )
 
     def _require_no_misplaced_keys(self, target: KeyLink, group: Move) -> None:
-        misplaced = count_keys(target, group.slots)
+        if (name := target.node.name) not in self._hidden_keys:  # once, because it looks at every slot
+            self._hidden_keys[name] = count_hidden_keys(target)
+        misplaced = sorted({*count_keys(target, group.slots), *self._hidden_keys[name].keys() & group.slots})
         if misplaced:
             raise CheckFailed(
                 f"{target.node.name} holds keys of slots {shorten(misplaced)} that it does not own. Moving these "

@@ -188,7 +188,7 @@ def used_databases(link: KeyLink) -> list[int]:
 
 
 def count_keys(link: KeyLink, slots: Iterable[int]) -> dict[int, int]:
-    """The number of keys in each slot that has any, whether the server owns the slot or not."""
+    """The number of keys in each slot that has any. For slots that the server does not own, see also `hidden_keys.py`."""
     counts: dict[int, int] = {}
     for part in _parts(sorted(slots), COUNTED_SLOTS):
         bounds = [bound for pair in ranges_of(part) for bound in pair]

@@ -116,6 +116,7 @@ def test_a_move_whose_mover_was_killed_goes_on(stack: Stack, access: Access, led
     stack.script("reshard").ok()
 
 
+@pytest.mark.release
 def test_stray_keys_go_home_and_second_copies_do_not_replace_what_the_owner_has(
     stack: Stack, access: Access, ledger: Ledger, fleet: Fleet
 ) -> None:

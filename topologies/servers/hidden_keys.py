@@ -1,0 +1,37 @@
+"""Keys that a primary holds in slots which it neither owns nor imports.
+
+A Redis with atomic slot migration hides them from every command but DBSIZE and INFO. Its clusters have only database 0.
+"""
+
+from topologies.servers.key_connection import KeyLink, RawCommand, worked
+from topologies.servers.replies import SLOT_COUNT, cluster_nodes, slots_in
+from topologies.servers.slot_keys import COUNTED_SLOTS
+
+HIDDEN = f"""
+local hidden = redis.call('DBSIZE')
+for slot = 0, {SLOT_COUNT - 1} do hidden = hidden - redis.call('CLUSTER', 'COUNTKEYSINSLOT', slot) end
+return hidden
+"""
+
+
+def count_hidden_keys(link: KeyLink) -> dict[int, int]:
+    """By slot, for those that have any. Each slot is imported for the length of a transaction, which no client can see."""
+    if not worked(link.raw([("EVAL", HIDDEN, 0)])[0]):
+        return {}
+    nodes = cluster_nodes(worked(link.raw([("CLUSTER", "NODES")])[0]).decode())
+    me = next(node for node in nodes if "myself" in node.flags)
+    source = next((node for node in nodes if node.is_primary and node is not me), me)
+    foreign = sorted({*range(SLOT_COUNT)} - {*slots_in(me.slots)} - {mark.slot for mark in me.open_slots})
+    counts = {}
+    for start in range(0, len(foreign), COUNTED_SLOTS):
+        group = foreign[start : start + COUNTED_SLOTS]
+        commands = [command for slot in group for command in _count_while_importing(slot, source.node_id)]
+        replies = worked(link.raw([("MULTI",), *commands, ("EXEC",)])[-1])
+        counts.update({slot: count for slot, count in zip(group, replies[1::3], strict=True) if count})
+    return counts
+
+
+def _count_while_importing(slot: int, source_id: str) -> tuple[RawCommand, ...]:
+    """The server refuses both marks for a slot of a running atomic migration, whose keys are not misplaced."""
+    mark = ("CLUSTER", "SETSLOT", slot)
+    return (*mark, "IMPORTING", source_id), ("CLUSTER", "COUNTKEYSINSLOT", slot), (*mark, "STABLE")
