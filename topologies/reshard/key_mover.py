@@ -85,6 +85,7 @@ class KeyMover:
         self._limits = limits
         self._report = report
         self._hidden_keys: dict[str, dict[int, int]] = {}
+        self._counting = threading.Lock()
         self._node_timeout = node_timeout_seconds or declared_seconds
         self._most_commands = max(2, int(declared_seconds * 500 / SILENCE_MS / MOVERS_PER_SOURCE))
         self._throttles: dict[str, SourceThrottle] = {}
@@ -209,8 +210,9 @@ class KeyMover:
             )
 
     def _require_no_misplaced_keys(self, target: KeyLink, group: Move) -> None:
-        if (name := target.node.name) not in self._hidden_keys:  # once, because it looks at every slot
-            self._hidden_keys[name] = count_hidden_keys(target)
+        with self._counting:  # once, and before any mover marks a slot on this target
+            if (name := target.node.name) not in self._hidden_keys:
+                self._hidden_keys[name] = count_hidden_keys(target)
         misplaced = sorted({*count_keys(target, group.slots), *self._hidden_keys[name].keys() & group.slots})
         if misplaced:
             raise CheckFailed(
