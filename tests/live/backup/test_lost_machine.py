@@ -55,6 +55,24 @@ def test_repository_and_exported_key_are_enough(
     shutil.rmtree(repository, ignore_errors=True)
 
 
+def test_an_empty_backup_of_the_new_machine_is_not_the_latest(tmp_path, tmp_path_factory, pytestconfig):
+    repository, key = tmp_path / "repository", tmp_path / "key"
+    repository.mkdir()
+    spec = {"topology": "standalone", "backup": {"repository": str(repository)}}
+    with throw_away_stack("empty", spec, tmp_path_factory.mktemp("first"), pytestconfig) as first:
+        first.up().ok()
+        ledger = fill(first.access(), "kept", 1000)
+        good = json.loads(first.script("backup", "create", "--json").ok().output)["id"]
+        key.write_text(first.script("backup", "export-key", text=PASSPHRASE).ok().output)
+    with another_machine(first.name, spec, key, tmp_path_factory) as second:
+        second.up().ok()
+        second.script("backup", "create").ok()  # as its schedule would
+        second.script("restore").failed(65).says(f"--from {good}")
+        second.script("backup", "rehearse", good).ok()
+        second.script("restore", "--from", good).ok()
+        assert lost(second.access(), ledger) == []
+
+
 def test_a_second_of_a_machine_that_is_gone_is_restored_on_another_one(
     tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config
 ) -> None:
