@@ -35,6 +35,7 @@ nav:
       - Limits: limits.md
       - TLS: guide/tls.md
       - Several hosts: guide/hosts.md
+      - A second site: guide/standby.md
       - Your own Pulumi program: guide/integrate.md
   - Use it:
       - Connect an application: guide/connecting.md
@@ -84,6 +85,7 @@ nav:
           - decisions/provisioning.md
           - decisions/who-may-be-primary.md
           - decisions/switchover.md
+          - decisions/standby.md
           - decisions/rolling-replacement.md
           - decisions/scaling.md
           - decisions/encryption.md

@@ -74,6 +74,7 @@ def decide(
     stale: Mapping[str, StaleCopy] = MappingProxyType({}),
 ) -> Switch:
     """Choose the shard and the replica to promote; raises UsageError, InvalidInput or CheckFailed when there is none."""
+    observation.require_no_standby("a switchover")
     if inventory.topology == "standalone":
         raise InvalidInput(f"stack {inventory.stack} is standalone: there is no replica to switch to")
     target = inventory.node(to) if to else None

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.live.docker_hosts import SPEC_WITH_ZONES
+from tests.live.two_sites import SOURCE
 
 CLUSTER = {"topology": "cluster", "cluster": {"node_timeout_seconds": 2}}
 SENTINEL = {"topology": "sentinel", "sentinel": {"down_after_seconds": 2, "failover_timeout_seconds": 5}}
@@ -35,5 +36,6 @@ PLACES = {
     "endpoint": Place({**SENTINEL, "endpoint": {}}, ("crash-endpoint",)),
     "tls": Place({"topology": "replication", "tls": "required"}, ("rotate-passwords", "rotate-certificates", "rotate-ca")),
     "backups": Place({**CLUSTER, "backup": BACKUP}, ("lose-everything", "point-in-time", "lose-one-shard", "corrupt-backup")),
+    "sites": Place(SOURCE, ("lose-site",)),
     "hosts": Place(SPEC_WITH_ZONES, ("slow-host", "isolate-host", "reboot-host", "drain-host", "lose-host", "lose-zone")),
 }  # fmt: skip

@@ -58,4 +58,6 @@ class Drills:
 
 
 for _name, _place in PLACES.items():
+    if _name == "sites":  # tests/live/standby has the two stacks, and runs the drill
+        continue
     globals()[f"Test{_name.title()}"] = type(f"Test{_name.title()}", (Drills,), {"place": _place})

@@ -9,8 +9,10 @@ import typer
 
 from topologies.commands._command import StackOption, make_console, print_json
 from topologies.errors import UsageError
+from topologies.health.observation import observe
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
+from topologies.spec.checks.standby import can_be_site
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.connection_variables import url_of, variables, with_login
 from topologies.stack.stack import Stack
@@ -53,7 +55,7 @@ def current_connection(stack: Stack, user: str) -> dict[str, Any]:
         return connection
     access = stack.access()
     password = access.credentials.password(user)
-    if names_a_node:
+    if names_a_node and not (can_be_site(access.inventory.declared) and observe(access).is_standby):
         connection = with_primary(connection, access.inventory, primary_name(access))
     if user == connection["username"]:
         return connection

@@ -207,7 +207,7 @@ def run_all(
             drill, folder / drill.name, repetitions=repeat, seed=seed, check_roles=apply, workloads=workloads, notes=notes
         )
         for drill in catalogue().values()
-        if drill.misfit(access.inventory) is None
+        if drill.misfit(access.inventory) is None and not drill.changes_other_stack
     ]
     console, began = make_console(stderr=True), time.monotonic()
     summaries: list[dict[str, Any]] = []

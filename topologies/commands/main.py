@@ -50,6 +50,7 @@ GROUPS = {
     },
     "Operate": {
         "switchover": Listed("Make a replica the primary.", ("--stack cluster --shard 2",)),
+        "promote": Listed("Move the writes to a standby at a second site.", ("--stack shop-dr", "--stack shop-dr --force")),
         "reshard": Listed("Move slots between shards.", ("--stack cluster --plan", "--stack cluster")),
         "rotate": Listed(
             "Replace passwords and certificates while applications go on.", ("passwords --stack cluster --grace 1h",)

@@ -31,6 +31,7 @@ from topologies.hosts.state_guard import require_current_state
 from topologies.rotation.old_password_use import old_password_use
 from topologies.rotation.progress import authority_warning, describe
 from topologies.servers.node_connections import Fleet
+from topologies.spec.checks.standby import can_be_site
 from topologies.spec.engine_versions import version_notes
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pending_edits import edit_notes
@@ -59,14 +60,14 @@ def table(observation: Observation, inventory: Inventory) -> FittingTable:
     """One row for each node; columns that say nothing about a topology are left out."""
     rows = []
     for node in summarize_nodes(observation, inventory):
-        role = node.role or f"({node.provisioned_role})"
+        role = "standby" if node.is_standby else node.role or f"({node.provisioned_role})"
         preposition = "watches" if node.role == "sentinel" else "of"
         cells = {"node": node.node, "role": f"{role} {preposition} {node.follows}" if node.follows else role}
         if inventory.topology == "cluster":
             cells |= {"shard": str(node.shard or ""), "slots": f"{node.slots} ({node.slot_count})" if node.slots else ""}
         used = size(node.used_memory_bytes)
         cells |= {
-            "lag": size(node.lag_bytes),
+            "lag": size(node.lag_bytes) if node.standby_lag_seconds is None else f"{node.standby_lag_seconds} s",
             "memory": f"{used}/{size(node.maxmemory_bytes)}" if node.maxmemory_bytes else used,
             "keys": "" if node.keys is None else f"{node.keys:,}",
             "persistence": node.persistence or "",
@@ -146,6 +147,10 @@ def judge(fleet: Fleet, access: Access, observation: Observation) -> StackVerdic
     if judged.state is not StackState.OK:
         ages = (copy.describe(observation.at) for copy in stale_copies(observation, access.inventory).values() if copy.keys)
         judged = replace(judged, warnings=(*judged.warnings, *ages))
+    if can_be_site(declared):
+        from topologies.standby.problems import with_other_site  # noqa: PLC0415 - slow, and not every stack needs it
+
+        judged = with_other_site(judged, access, observation)
     if declared.backup.needs_agent:
         from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415 - slow, and not every stack needs it
 

@@ -32,7 +32,7 @@ def main(
     with stack.locks.hold(SWITCHOVER):
         access = stack.access()
         done = _unpublished(access, to) or switchover(access, shard, to, takeover, report=console.print)
-        is_published = _publish(stack, access, done.new, console.print)
+        is_published = publish(stack, access, done.new, console.print)
     if as_json:
         print_json({"shard": done.shard, "old": done.old, "new": done.new, "took_seconds": round(done.took_seconds, 3)})
     else:
@@ -51,7 +51,7 @@ def _unpublished(access: Access, to: str | None) -> Switched | None:
     return Switched(1, published, to, 0.0)
 
 
-def _publish(stack: Stack, access: Access, name: str, report: Callable[[str], None]) -> bool:
+def publish(stack: Stack, access: Access, name: str, report: Callable[[str], None]) -> bool:
     """Let the URL of a plain replication lead to the node `name`; returns False when that failed."""
     inventory = access.inventory
     if inventory.published_primary is None:

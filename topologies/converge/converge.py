@@ -29,6 +29,8 @@ from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
+from topologies.standby.linking import place_nodes, update_standby
+from topologies.standby.roles import decide_standby
 
 BASE_SECONDS = 60.0
 BUSY_SECONDS = 900.0
@@ -106,6 +108,7 @@ def converge(
         settled = settle_parameters(access, fleet, observation, report)
         observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation, report)
     await_endpoints(access, report)
+    update_standby(access, observation, report)
     for problem in find_problems(observation, access.inventory):  # what only the user can settle
         if problem.kind == "closed" and _is_restored_next(observation, access.inventory):
             continue
@@ -166,12 +169,17 @@ def reach_shape(
     looping = LoopingReplicas(fleet, inventory, report)
     changes: list[str] = []
     refusals: list[str] = []
+    is_placed = False
     while True:
         observation = look(fleet, inventory)
         refuse_strangers(observation)
         align_replicas(access, observation, report)
         step = decide(observation, inventory, overdue, gone)
         if step.is_done or (away and memory.only_waits(step, time.monotonic()) and not is_copying(observation)):
+            if not is_placed and decide_standby(observation, inventory) is not None:
+                place_nodes(fleet, access, observation, report)
+                is_placed, started = True, time.monotonic()
+                continue
             copied = copy_functions(access, observation, report)
             return changes + copied, look(fleet, inventory) if copied else observation
         actions = memory.due(step.actions, time.monotonic())
@@ -195,6 +203,8 @@ def decide(
     """The next steps for any topology. Pure; raises as the deciding functions of each topology do."""
     if inventory.topology == "cluster":
         return decide_cluster(observation, inventory, overdue)
+    if (standby := decide_standby(observation, inventory)) is not None:
+        return standby
     step = decide_replication(observation, inventory, overdue)
     primaries = [node.name for node in observation.nodes if node.is_primary]
     copying = any(wait.key == "links" for wait in step.waits)

@@ -138,6 +138,9 @@ def departure(observation: Observation, inventory: Inventory, leaving: Collectio
     if inventory.topology == "cluster":
         closed = {node.name for node in leaving if node.shard not in inventory.shards}
         return _of_shards(observation, inventory, names, closed)
+    if observation.is_standby:
+        is_safe = any(node.follows_other_site and node.name not in names for node in observation.nodes)
+        return Departure(problems=() if is_safe else ("no node that stays is in sync with the other site",))
     primaries = [node for node in observation.nodes if node.is_primary and not node.is_unplaced]
     if len(primaries) != 1:
         found = ", ".join(node.name for node in primaries) or "none that answers"

@@ -76,6 +76,8 @@ def _restore_connection_parameters(access: Access, fleet: Fleet, report: Report)
     def restore(link: Link) -> list[str]:
         declared = connection_parameters(access, link.node)
         changed = list(differing(declared, live_values(link, declared)))
+        if changed and "no" in live_values(link, ["replica-announced"]).values():
+            return []  # on a standby, topologies/node/standby.sh sets them
         if changed:
             link.ensure_ours()
         for name in changed:

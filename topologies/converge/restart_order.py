@@ -40,7 +40,8 @@ def data_loss(observation: Observation, inventory: Inventory, name: str) -> str 
     What the server does now counts, because the spec may have changed. `change.accept_loss` allows it, for example for a cache.
     """
     state = observation.of(name)
-    if inventory.replicas or accepts_loss(inventory):
+    has_other_copy = state.follows_other_site if state.is_standby else inventory.replicas
+    if has_other_copy or accepts_loss(inventory):
         return None
     accept = f"give them up: redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
     if keys := _keys_in_memory_only(state):

@@ -280,6 +280,7 @@ def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
         link.ask_all([("ACL", "SETUSER", "sentinel", "off"), ("CLIENT", "KILL", "USER", "sentinel")])
         if role(link.ask("ROLE")).role == "primary":
             raise CheckFailed(f"{node.name} was to leave and became primary; {AGAIN}")
+        link.ask("CONFIG", "SET", "replica-announced", "yes")  # on a standby, this ends topologies/node/standby.sh
         link.ask("REPLICAOF", *PLACEHOLDER)
         link.ask("CONFIG", "REWRITE")
         _mark_left(link, target)
@@ -289,6 +290,8 @@ def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
 def _repoint(fleet: Fleet, whole: Access, target: Inventory, addresses: Collection[str], report: Report) -> None:
     """Let nodes that stay, but follow one that leaves, follow the primary."""
     observation = look(fleet, whole.inventory)
+    if observation.is_standby:
+        return
     primary = next(node for node in target.data_nodes if observation.of(node.name).is_primary)
     for node in target.data_nodes:
         followed = observation.of(node.name).replication

@@ -11,6 +11,7 @@ from topologies.drills.judge.objectives import backup_objectives
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.plural import plural
+from topologies.spec.checks.standby import can_be_site
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.fields.backup import REST
 from topologies.spec.objectives import Objectives
@@ -21,7 +22,7 @@ CATALOGUE = Path(__file__).with_name("catalogue")
 Action = Literal[
     "kill", "kill-held", "hang", "stop", "partition", "loss", "slow-link", "flapping", "slow-consumer", "switchover", "reshard",
     "remove", "rolling-restart", "power-loss", "fill-disk", "lose-data", "corrupt-backup", "flush", "rotate-passwords",
-    "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host", "kill-endpoint",
+    "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host", "kill-endpoint", "lose-site",
 ]  # fmt: skip
 """`topologies.drills.faults.create` has a fault for each."""
 Seconds = Annotated[float, Field(ge=0, le=600)]
@@ -106,7 +107,12 @@ class Drill(_Model):
     @property
     def needs_pulumi(self) -> bool:
         """Whether injecting or healing the fault may update the stack."""
-        return self.changes_logins or self.kind == "data-loss" or self.fault.do in ("remove", "drain-host")
+        return self.changes_logins or self.kind == "data-loss" or self.fault.do in ("remove", "drain-host", "lose-site")
+
+    @property
+    def changes_other_stack(self) -> bool:
+        """Such a drill runs only when it is named."""
+        return self.fault.do == "lose-site"
 
     @property
     def needs_test_disks(self) -> bool:
@@ -128,6 +134,8 @@ class Drill(_Model):
         deletes_a_copy = self.fault.do in ("remove", "lose-host")
         if (needed := max(self.fault.companions, int(deletes_a_copy))) > inventory.replicas:
             return f"{self.name} needs {plural(needed, 'replica')}, and {stack} has {inventory.replicas}"
+        if self.changes_other_stack and not can_be_site(inventory.declared):
+            return f"{self.name} needs a standby at a second site, and {stack} has none"
         return self._missing_feature(inventory)
 
     def _missing_feature(self, inventory: Inventory) -> str | None:

@@ -38,6 +38,7 @@ def require_steady(access: Access) -> Observation:
     for node in observation.nodes:
         if node.foreign:
             raise CheckFailed(f"{node.problem}")
+    observation.require_no_standby("a write load")
     found = verdict(observation, access.inventory)
     if found.state is not StackState.OK:
         stack = access.inventory.stack

@@ -101,9 +101,22 @@ local function replicas_in_sync(view, address, max_lag)
     return found
 end
 
+-- A standby has no primary. It serves reads from the nodes that have been in sync with the other site (node/standby.sh).
+local function standby_nodes(view)
+    local found = {}
+    for address, node in pairs(view.nodes) do
+        if is_primary(node) then return {} end
+        if node.is_known and node.info.replica_announced == "0" and node.info.slave_priority ~= "0" then found[#found + 1] = address end
+    end
+    table.sort(found)
+    return found
+end
+
 -- Returns the address of the `primary`, or the `reason` why there is none, and the addresses of the `replicas` to read from.
 -- A silent primary stays until it is voted out, and a silent replica until it lags: one slow command must not disconnect every client.
 function routing.decide(view, max_lag)
+    local standby = standby_nodes(view)
+    if #standby > 0 then return { reason = "this stack is a standby", replicas = standby } end
     local address, reason = (view.sentinels > 0 and elected_by_sentinels or elected_by_nodes)(view)
     if not address then return { reason = reason, replicas = {} } end
     local node = view.nodes[address]

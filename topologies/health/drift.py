@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from topologies.errors import ToolkitError
 from topologies.health.certificates import day
 from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, PRIORITY, NodeState, Observation, look
-from topologies.health.parameters import declared_parameters, differing, live_values, shown
+from topologies.health.parameters import declared_parameters, differing, expected_parameters, live_values, shown
 from topologies.health.problem_types import UP, Problem
 from topologies.health.problems import find_problems
 from topologies.servers.declared_users import users_of
@@ -74,7 +74,8 @@ def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tu
             found.append(Drift(node.name, "server", "answers", str(answer), STATUS, is_known=False))
             continue
         if not state.closed_for:
-            found += parameter_drift(node, declared_parameters(access, node), answer.parameters)
+            declared = expected_parameters(inventory) if state.is_standby else declared_parameters(access, node)
+            found += parameter_drift(node, declared, answer.parameters)
         found += [Drift(node.name, f"user {user}", "as declared", problem) for user, problem in answer.users.items()]
         found += certificate_drift(node, state)
         found += priority_drift(state)
@@ -113,7 +114,7 @@ def certificate_drift(node: NodeEntry, state: NodeState) -> Iterator[Drift]:
 
 def priority_drift(state: NodeState) -> Iterator[Drift]:
     """A replica that sentinels never promote, although it has copied its data. Pure."""
-    if state.unpromotable and state.replication and state.replication.link_up:
+    if state.unpromotable and not state.is_standby and state.replication and state.replication.link_up:
         yield Drift(state.name, PRIORITY, "above 0", "0")
 
 

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from topologies.health.observation import NodeState, Observation, lag_bytes
+from topologies.health.observation import PLACEHOLDER, NodeState, Observation, lag_bytes
 from topologies.health.shards import live_shards
 from topologies.health.verdict import node_health
 from topologies.servers.replies import format_slots, slot_total
@@ -34,6 +34,8 @@ class NodeSummary:
     address: str
     host_port: int
     certificate_expires: str | None = None
+    is_standby: bool = False
+    standby_lag_seconds: int | None = None
 
 
 def describe_persistence(state: NodeState) -> str | None:
@@ -86,6 +88,8 @@ def _summarize(entry: NodeEntry, observation: Observation, inventory: Inventory,
         address=f"{entry.address}:{entry.port}",
         host_port=entry.host_port,
         certificate_expires=datetime.fromtimestamp(state.certificate.expires, UTC).isoformat() if state.certificate else None,
+        is_standby=state.is_standby,
+        standby_lag_seconds=info.replication.standby_lag_seconds if info else None,
     )
 
 
@@ -97,7 +101,7 @@ def _followed(entry: NodeEntry, state: NodeState, inventory: Inventory) -> str |
     else:
         link = state.replication
         address, port = (link.primary_address, link.primary_port or 0) if link else (None, 0)
-    if address is None or state.is_unplaced:
+    if address is None or (address, port) == PLACEHOLDER:
         return None
     node = inventory.at(address, port)
     return node.name if node else f"{address}:{port}"

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from topologies import real_time as time
-from topologies.errors import Busy, NotOurs, ToolkitError
+from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
 from topologies.servers.replies import (
@@ -44,6 +44,9 @@ NODE_TIMEOUT = "cluster-node-timeout"
 PRIORITY = "replica-priority"
 MIN_REPLICAS, NOBODY_HAS = "min-replicas-to-write", 1_000_000
 """A primary that comes back demands so many replicas, and so refuses writes, until confirmed (topologies/node/confirm.sh)."""
+
+STANDBY_LAG_SECONDS = 10
+"""A standby that is further behind the other site has a problem."""
 
 INFO_SECTIONS = ("server", "memory", "persistence", "replication", "keyspace")
 
@@ -158,7 +161,17 @@ class NodeState:
     def is_unplaced(self) -> bool:
         """It follows the placeholder, because it has no role yet."""
         link = self.replication
-        return link is not None and (link.primary_address, link.primary_port) == PLACEHOLDER
+        return link is not None and (link.primary_address, link.primary_port) == PLACEHOLDER and not link.is_standby
+
+    @property
+    def is_standby(self) -> bool:
+        return self.replication is not None and self.replication.is_standby
+
+    @property
+    def follows_other_site(self) -> bool:
+        link = self.replication
+        lag = link.standby_lag_seconds if link and link.link_up else None
+        return lag is not None and lag <= STANDBY_LAG_SECONDS
 
 
 @dataclass(frozen=True)
@@ -182,6 +195,18 @@ class Observation:
     @property
     def answering(self) -> tuple[NodeState, ...]:
         return tuple(node for node in self.nodes if node.reachable)
+
+    @property
+    def is_standby(self) -> bool:
+        """Whether the stack follows another site. The spec does not tell: a promotion swaps the roles."""
+        return any(node.is_standby for node in self.nodes) and not any(node.is_primary for node in self.nodes)
+
+    def require_no_standby(self, action: str) -> None:
+        if self.is_standby:
+            raise UsageError(
+                f"{action} needs a primary, but stack {self.stack} is a standby; use the other site, or run "
+                f"`redis-topologies promote --stack {self.stack}` first"
+            )
 
     @property
     def closed_nodes(self) -> tuple[NodeState, ...]:

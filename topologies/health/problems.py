@@ -12,6 +12,7 @@ from topologies.health.hosts import silent_hosts
 from topologies.health.observation import NodeState, Observation, closed_reason
 from topologies.health.problem_types import PlainProblem, Problem, StackState
 from topologies.health.replication_problems import replication_problems, sentinel_problems
+from topologies.health.standby_problems import link_problems, role_problems
 from topologies.servers.closed_for_restore import is_for_migration
 from topologies.stack.inventory import Inventory
 
@@ -37,6 +38,7 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
         for node in observation.nodes
         if node.is_primary and node.info and node.info.is_full
     )
+    found += link_problems(observation)
     found += library_differences(observation, inventory)
     found += certificate_problems(observation)
     return tuple(sorted(found, key=lambda problem: WORST_FIRST.index(problem.state)))
@@ -53,9 +55,11 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
     found: list[Problem] = [*hosts, *(problem for node in others for problem in _node_problems(node))]
     if inventory.topology == "cluster":
         found += cluster_problems(observation, inventory)
+    elif observation.is_standby:
+        found += role_problems(observation)
     else:
         found += replication_problems(observation, inventory)
-    if inventory.sentinels:
+    if inventory.sentinels and not observation.is_standby:
         found += sentinel_problems(observation, inventory)
     return tuple(sorted(found, key=lambda problem: WORST_FIRST.index(problem.state)))
 

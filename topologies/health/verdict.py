@@ -9,6 +9,7 @@ from topologies.health.observation import Observation
 from topologies.health.problem_types import Problem, StackState
 from topologies.health.problems import WORST_FIRST, find_problems
 from topologies.health.replication_problems import sentinel_view_problems
+from topologies.health.standby_problems import link_summary
 from topologies.servers.replies import SLOT_COUNT
 from topologies.stack.inventory import Inventory
 
@@ -54,6 +55,7 @@ def node_health(observation: Observation, inventory: Inventory, name: str) -> st
     link = node.replication
     broken = link is not None and link.role == "replica" and not link.link_up
     primaries = _primaries(observation)
+    view = None if observation.is_standby else node.sentinel
     checks = (
         (node.foreign, "not ours"),
         (not node.reachable, "unreachable"),
@@ -64,10 +66,7 @@ def node_health(observation: Observation, inventory: Inventory, name: str) -> st
         (broken and link is not None and link.sync_in_progress, "synchronising"),
         (broken, "link down"),
         (node.cluster is not None and not node.cluster.state_ok, "cluster fail"),
-        (
-            node.sentinel is not None and any(sentinel_view_problems(name, node.sentinel, inventory, primaries)),
-            "incomplete view",
-        ),
+        (view is not None and any(sentinel_view_problems(name, view, inventory, primaries)), "incomplete view"),
     )
     return next((word for is_so, word in checks if is_so), "ok")
 
@@ -94,11 +93,13 @@ def _summary(observation: Observation, inventory: Inventory) -> str:
     if inventory.topology == "cluster":
         shards = sum(1 for n in data if n.cluster and n.cluster.slots)
         parts.append(f"{shards} shards serve all {SLOT_COUNT} slots, all {len(data)} nodes agree")
+    elif observation.is_standby:
+        parts.append(link_summary(observation))
     else:
         replicas = len(data) - 1
         primary = ", ".join(_primaries(observation)) or "nobody"
         parts.append(f"{primary} is primary" + (f" with {replicas} replicas in sync" if replicas else ""))
-    if inventory.sentinels:
+    if inventory.sentinels and not observation.is_standby:
         parts.append(f"{len(inventory.sentinels)} sentinels agree, quorum reached")
     if expires := first_expiry(observation):
         parts.append(f"certificates are valid until {day(expires)}")

@@ -30,15 +30,15 @@ WAITS_FOR_A_PERSON = "; or create /data/start-anyway to give that data up"
 _FATAL = "FATAL CONFIG FILE ERROR"
 
 
-def run_script(container: Any, script: str, tries: int = TRIES) -> tuple[int, str]:
-    """Exit code and output of a shell script in a container. Raises docker's APIError.
+def run_script(container: Any, script: str, tries: int = TRIES, **options: Any) -> tuple[int, str]:
+    """Exit code and output of a shell script in a container; `options` go to `exec_run`. Raises docker's APIError.
 
     Docker may lose the output of a process that ends at once (moby issue 27289; seen on a busy machine, with exit code 0). So the
     output ends with a mark. A script that succeeds without its mark runs again, up to `tries` times in total.
     """
     code, text = 0, ""
     for _ in range(tries):
-        answer = container.exec_run(["sh", "-c", f"{script}\n{{ code=$?; echo; echo {END}; exit $code; }}"])
+        answer = container.exec_run(["sh", "-c", f"{script}\n{{ code=$?; echo; echo {END}; exit $code; }}"], **options)
         code, text = answer.exit_code, answer.output.decode(errors="replace").strip()
         if code != 0 or text.endswith(END):
             break

@@ -12,7 +12,9 @@ from string import Template
 from typing import Any, Literal
 
 from topologies.byte_sizes import MIB
+from topologies.health.observation import STANDBY_LAG_SECONDS
 from topologies.monitoring.receivers import HEARTBEAT
+from topologies.spec.checks.standby import can_be_site
 from topologies.spec.default_objectives import objectives_of, policy_of
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
@@ -87,7 +89,8 @@ def evicts_nothing(spec: Spec) -> bool:
 
 WITHOUT_PRIMARY = """\
 group by (stack, shard) (redis_node_up{$own, kind="data"})
-unless on (stack, shard) redis_node_role{$own, role="primary"}"""
+unless on (stack, shard) redis_node_role{$own, role="primary"}
+unless on (stack, shard) redis_node_standby_lag_seconds{$own}"""
 
 UNCOUNTED_REFUSALS = """\
 sum by (stack, shard, node) (increase(redis_commands_rejected_calls_total{$own, cmd=~"$writes"}[35s])) > 0
@@ -156,6 +159,15 @@ and on (stack, shard) avg_over_time(redis_node_link_up{$own}[1m]) < 0.75""",
         "RedisReplicationLag", "redis_connected_slave_lag_seconds{$own} > $lag", "15", "warning",
         "the replica at $slave_ip of stack $stack is $value s behind; a failover to it would lose these writes",
         applies=has_replicas,
+    ),
+    Alert(
+        "RedisStandbyLag",
+        """\
+max_over_time(redis_node_standby_lag_seconds{$own}[5s]) > $standby_lag
+or max_over_time(redis_node_standby_lag_seconds{$own}[5s])
+  and on (stack, node) max_over_time(redis_node_link_up{$own}[5s]) == 0""",
+        "30", "critical", "$node of standby $stack is $value s behind the other site; a forced promotion would lose these writes",
+        applies=can_be_site,
     ),
     Alert(
         "RedisSentinelsWithoutQuorum", "redis_sentinel_master_ckquorum_status{$own} == 0", "30", "critical",
@@ -310,6 +322,7 @@ def limits(spec: Spec) -> dict[str, str]:
         "recent": 2 * planned + 2,  # not longer, else two planned changes in a row look like a failure
         "refused": max(30, outage),
         "lag": spec.replication.max_lag_seconds if spec.replication.min_replicas_to_write else DEFAULT_LAG_SECONDS,
+        "standby_lag": STANDBY_LAG_SECONDS,
         "maxmemory": spec.memory.maxmemory,
         "eviction": spec.memory.eviction,
         "disk": DISK_RESERVE_BYTES,

@@ -11,6 +11,8 @@ from topologies.monitoring.alerts import rules
 from topologies.monitoring.container_config import helpers_job, through_exporter
 from topologies.monitoring.targets import backup_targets, exporter_address, scrape_targets
 from topologies.paths import PACKAGE
+from topologies.spec.checks.standby import can_be_site
+from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import Access, Inventory
 
 EXPORTER = "127.0.0.1:9121"
@@ -42,6 +44,11 @@ def roles_from_exporter(inventory: Inventory) -> dict[str, Any]:
         found = f'redis_exporter_last_scrape_error{{{own}, err=~".*{sign}.*"}}'
         return {"record": "redis_node_obstacle", "expr": f"group by (stack, shard, node) ({found})", "labels": {"cause": cause}}
 
+    # The exporter lacks the mark of a standby, so the port of the followed node tells. See topologies/node/standby.sh.
+    standby_lag = (
+        f"max by (stack, shard, node) (redis_slave_priority{{{own}}} - 1 >= 0 or redis_slave_priority{{{own}}} + Inf) "
+        f'and on (stack, node) redis_master_link_up{{{own}, master_port!~"1|{DATA_PORT + 1}"}}'
+    )
     return {
         "name": f"{inventory.stack}-exporter",
         "interval": "1s",
@@ -52,6 +59,7 @@ def roles_from_exporter(inventory: Inventory) -> dict[str, Any]:
             {"record": "redis_node_offset_bytes", "expr": f'redis_master_repl_offset{{{own}, kind="data"}}'},
             {"record": "redis_node_link_up", "expr": f"max by (stack, shard, node) (redis_master_link_up{{{own}}})"},
             *(obstacle(sign, cause.value) for sign, cause in SIGNS.items()),
+            *([{"record": "redis_node_standby_lag_seconds", "expr": standby_lag}] if can_be_site(inventory.declared) else []),
         ],
     }
 

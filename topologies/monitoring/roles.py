@@ -14,8 +14,9 @@ from topologies.health.obstacles import Obstacle
 from topologies.monitoring.exposition import label_text
 from topologies.monitoring.kept_connection import KeptConnection, Server
 from topologies.security.certificate_lifetimes import alarm_time
-from topologies.servers.replies import Replication, role
+from topologies.servers.replies import Replication, role, server_info
 from topologies.servers.tls_handshake import ServedCertificate
+from topologies.spec.ports_and_subnets import DATA_PORT
 
 ANSWER_SECONDS = 0.6
 """For all servers together; Prometheus asks every second."""
@@ -64,13 +65,19 @@ class Roles:
 
 def _role_reply(connection: KeptConnection) -> Any:
     connection.renew_if_due()
-    return connection.ask("ROLE")
+    reply = connection.ask("ROLE")
+    # Only INFO tells a standby. Replicas of their own stack's primary are spared the question.
+    if reply and reply[0] == "slave" and reply[2] not in (DATA_PORT, DATA_PORT + 1):
+        info = connection.ask("INFO", "server", "replication")
+        if info and (link := server_info(info).replication).is_standby:
+            return link
+    return reply
 
 
 def metrics(
     labels: Mapping[str, str], reply: Any, certificate: ServedCertificate | None = None, obstacle: Obstacle | None = None
 ) -> Iterator[str]:
-    """What a server's reply to ROLE says, one line per series; `reply` is None for a server that does not answer."""
+    """What a server's reply to ROLE says, one line per series; `reply` is None without an answer, and parsed for a standby."""
     own = label_text(labels)
     if labels["kind"] == "endpoint":
         yield f"redis_endpoint_up{{{own}}} {int(reply is not None and reply[0] == 'master')}\n"
@@ -84,10 +91,13 @@ def metrics(
     if reply is None or labels["kind"] == "sentinel":
         return
     try:
-        found: Replication = role(reply)
+        found = reply if isinstance(reply, Replication) else role(reply)
     except ToolkitError:
         return
     yield f'redis_node_role{{{own},role="{found.role}"}} 1\n'
     yield f"redis_node_offset_bytes{{{own}}} {found.offset}\n"
     if found.role == "replica":
         yield f"redis_node_link_up{{{own}}} {int(found.link_up)}\n"
+    if found.is_standby:
+        lag = found.standby_lag_seconds
+        yield f"redis_node_standby_lag_seconds{{{own}}} {'+Inf' if lag is None else lag}\n"

@@ -28,8 +28,9 @@ has_left() {
 }
 
 # Online replicas, "address offset" a line: declared ones before temporary ones (topologies/converge/temporary_replicas.py), the most advanced first.
+# Nodes of a standby announce a name, and are left out.
 online_replicas() {
-    me INFO replication | grep -E '^slave[0-9]+:.*state=online' |
+    me INFO replication | grep -E '^slave[0-9]+:ip=[0-9].*state=online' |
         sed -E 's/.*ip=([^,]+),.*offset=([0-9]+),.*/\1 \2/' | while read -r address offset; do
         case " $PEERS " in *" $address "*) echo "0 $address $offset" ;; *) echo "1 $address $offset" ;; esac
     done | sort -k 1,1n -k 3,3nr | cut -d ' ' -f 2-

@@ -53,6 +53,7 @@ prune_kept_files() {
 # continues_history INFO: true when the server's data includes all of the pinned history.
 continues_history() {
     case $1 in *"master_replid:$history"* | *"master_replid2:$history"*) return 0 ;; esac
+    case $1 in *replica_announced:0*) return 1 ;; esac # the primary of a standby is at the other site
     if [ "$now_received" = replica ]; then
         ask admin "$(printf '%s\n' "$1" | field master_host)" "$PORT" CONFIG GET proc-title-template | grep -q " continues:$history"
     else

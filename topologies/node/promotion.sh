@@ -1,8 +1,12 @@
 # A node that has not been in sync since its start may have files of any age. If it were promoted, the nodes with newer data would copy it.
 # So it starts with a parameter that bars its promotion, and gets the declared value once it is in sync.
 
+# A node of a standby is promoted by a person only. Its server has saved this mark together with its role.
+is_standby() { [ -e "$DATA/site/link" ] && grep -qsx 'replica-announced no' "$DATA/server.conf"; }
+
 # "PARAMETER BARRING_VALUE DEFAULT", or nothing. A cluster elects no such replica, unless the spec has turned that check off.
 promotion_bar() {
+    is_standby && printf 'replica-announced no\nreplica-priority 0\n' && return
     case $TOPOLOGY in
         sentinel) echo replica-priority 0 100 ;;
         cluster) [ "$(declared_value cluster-replica-validity-factor)" != 0 ] || echo cluster-replica-validity-factor 10 10 ;;
@@ -23,12 +27,13 @@ is_in_sync() {
     esac
 }
 
-# Runs beside the server. It leaves a value alone that somebody has set meanwhile, as a switchover does.
+# Runs beside the server; on a standby, standby.sh takes its place. It leaves a value alone that somebody has set meanwhile, as a switchover does.
 allow_promotion_when_synced() {
     # shellcheck disable=SC2046 # three words
     set -- $(promotion_bar)
     polls=0 first_view=''
     while [ $# -gt 0 ] && alive; do
+        is_standby && exec sh "$scripts/standby.sh" "$config" start
         if is_in_sync; then
             declared=$(declared_value "$1")
             case $(me CONFIG GET "$1" | tail -n 1) in

@@ -4,6 +4,7 @@ declared_value() { sed -n "s/^$1 //p" "$shared/declared.conf" | tail -n 1; }
 
 # The `replicaof` line of the last run; empty for a primary. With TLS the others have another port, except for the placeholder.
 kept_role() {
+    is_standby && echo "replicaof 127.0.0.1 1" && return # standby.sh chooses whom it follows
     in_present_subnet "$DATA/server.conf" |
         sed -nE -e '/^(replicaof|slaveof) 127.0.0.1 1$/{p;q;}' -e "s/^(replicaof|slaveof) ([^ ]+) .*/replicaof \2 $LINK_PORT/p"
 }

@@ -168,6 +168,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     joining = joining_problem(change, state) if replaced else None
     _refuse(stack, (*problems(plan, *states, own=own), *([joining] if joining else [])))
     is_kept = any(volume.identity for volume in state.volumes)
+    _require_source(plan, is_new=not (is_kept or any(own_containers(plan, state))))
     if changing or is_kept or any(_lowers_memory(engines[one.docker_host], one, plan) for one in states):
         _require_fitting_data(client, engines, states, plan, replaced, former_limit)
     if parameter_trial.is_due(plan, state) and (refusal := parameter_trial.refusal(client, plan)):
@@ -201,6 +202,14 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
         with_ulimits=with_declared_ulimits(plan, states, engines),
         receivers=receivers,
     )
+
+
+def _require_source(plan: Plan, is_new: bool) -> None:
+    """A standby that exists must come up without its source, which may be lost."""
+    if plan.spec.standby_of and is_new:
+        from topologies.standby.linking import require_source  # noqa: PLC0415 - slow, and few stacks are standbys
+
+        require_source(plan.stack, plan.spec)
 
 
 def _require_valid_authority(plan: Plan) -> None:

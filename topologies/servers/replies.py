@@ -107,6 +107,7 @@ class Replication:
 
     A primary that was promoted tells with which history and at which offset that was: `promoted_from`, `promoted_at`.
     A replica `has_never_synced` when it has had no link to a primary since its start; only INFO tells that.
+    The same holds for `is_standby` and the lag behind the other site, None while unknown (topologies/node/standby.sh).
     """
 
     role: DataRole
@@ -120,6 +121,8 @@ class Replication:
     promoted_from: str = ""
     promoted_at: int = -1
     has_never_synced: bool = False
+    is_standby: bool = False
+    standby_lag_seconds: int | None = None
 
 
 @dataclass(frozen=True)
@@ -287,6 +290,8 @@ def _comma_fields(value: str) -> dict[str, str]:
     return dict(part.split("=", 1) for part in value.split(",") if "=" in part)
 
 
+STANDBY_PREFIX = "standby."
+"""Nodes of a standby announce such a name in place of an address. Sentinels resolve no names, and so never learn of them."""
 NEVER_SYNCHRONISED = 1
 """Offset that a replica reports which has never copied the data of a primary (Redis 7 and 8, Valkey 9)."""
 
@@ -301,10 +306,12 @@ def _replication(fields: dict[str, str]) -> Replication:
             replicas=tuple(
                 ConnectedReplica(r.get("ip", ""), int(r.get("port", "0")), r.get("state", ""), int(r.get("offset", "0")))
                 for r in replicas
+                if not r.get("ip", "").startswith(STANDBY_PREFIX)
             ),
             promoted_from=fields.get("master_replid2", ""),
             promoted_at=int(fields.get("second_repl_offset", "0")) - 1,
         )
+    is_standby, priority = fields.get("replica_announced") == "0", int(fields.get("slave_priority", "0"))
     return Replication(
         role="replica",
         # master_repl_offset counts what it holds on its own.
@@ -315,6 +322,8 @@ def _replication(fields: dict[str, str]) -> Replication:
         link_up=fields.get("master_link_status") == "up",
         sync_in_progress=fields.get("master_sync_in_progress") == "1",
         has_never_synced=fields.get("master_link_down_since_seconds") == "-1",
+        is_standby=is_standby,
+        standby_lag_seconds=priority - 1 if is_standby and priority else None,
     )
 
 

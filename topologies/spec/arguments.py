@@ -347,6 +347,17 @@ class SentinelArgs(TypedDict, total=False):
     """name under which clients ask for the primary"""
 
 
+class StandbyOfArgs(TypedDict, total=False):
+    """The source of a standby. A new stack follows it; from then on, only `promote` changes which of the two takes
+    writes."""
+
+    stack: Required[str]
+    """the name of the source, for example shop"""
+    outputs: str | None
+    """if another machine or project manages the source: a file with its addresses, CA and passwords, from `pulumi stack
+    output --json --show-secrets`"""
+
+
 class TlsSettingsArgs(TypedDict, total=False):
     """Encryption of a stack. With `preferred`, both kinds of port are open, so that applications can change one by one."""
 
@@ -403,12 +414,17 @@ class CommonArgs(TypedDict, total=False):
 class StandaloneTopologyArgs(CommonArgs, total=False):
     """Arguments of Standalone."""
 
+    standby_of: StandbyOfArgs | None
+    """the stack at another site that this one follows, read-only"""
+
 
 class ReplicationTopologyArgs(CommonArgs, total=False):
     """Arguments of Replication."""
 
     endpoint: EndpointSettingsArgs | None
     """`{}` gives a sentinel or replication stack one address that always leads to the primary"""
+    standby_of: StandbyOfArgs | None
+    """the stack at another site that this one follows, read-only"""
     replicas: int | None
     """replicas of each primary. A cluster with 0 does not serve the slots of a failed node until it is back; default: `2`,
     in a cluster 1, standalone 0"""
@@ -421,6 +437,8 @@ class SentinelTopologyArgs(CommonArgs, total=False):
     sentinel: SentinelArgs
     endpoint: EndpointSettingsArgs | None
     """`{}` gives a sentinel or replication stack one address that always leads to the primary"""
+    standby_of: StandbyOfArgs | None
+    """the stack at another site that this one follows, read-only"""
     replicas: int | None
     """replicas of each primary. A cluster with 0 does not serve the slots of a failed node until it is back; default: `2`,
     in a cluster 1, standalone 0"""

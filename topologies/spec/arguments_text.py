@@ -10,6 +10,7 @@ ONLY_IN: Mapping[str, tuple[str, ...]] = {
     "cluster": ("cluster",),
     "sentinel": ("sentinel",),
     "endpoint": ("replication", "sentinel"),
+    "standby_of": ("standalone", "replication", "sentinel"),
     "replicas": ("replication", "sentinel", "cluster"),
     "replication": ("replication", "sentinel", "cluster"),
 }

@@ -26,6 +26,10 @@ def replica(of, **state):
     return {**ANSWERING, "info": {"role": "slave", "master_host": of, "lags": {}}, **state}
 
 
+def standby(priority="1"):
+    return {**ANSWERING, "info": {**replica("elsewhere")["info"], "replica_announced": "0", "slave_priority": priority}}
+
+
 def successor(at=101, **state):
     return primary("two", promoted_from="one", at=at, **state)
 
@@ -63,6 +67,8 @@ CASES = {
     "replication without its replicas": (case(primary(), replica("a", **SILENT), replica("a", **SILENT)), "a", ""),
     "replication after a takeover": (case(primary(offset=500), successor(), replica("b")), "b", ""),
     "a takeover by the only replica": (case(primary(offset=500), successor()), "b", ""),
+    "a standby, one node is still copying": (case(standby(), standby("0"), standby("40"), "---"), "", "ac"),
+    "a node has missed the promotion": (case(primary(lags={"b": 0}), replica("a"), standby(), "aaa"), "a", "b"),
     "two unrelated primaries": (case(primary(), primary("other")), "", ""),
     "a former primary while its successor is down": (case(primary("new"), successor(**SILENT), replica("b")), "", ""),
 }

@@ -97,6 +97,8 @@ FULL = {f"redis_memory_used_bytes{{{PRIMARY}}}": always(257 * MIB)}
 NO_WRITE = {f"redis_rdb_changes_since_last_save{{{PRIMARY}}}": always(5)}
 FULL_SYNCS = {f"redis_replica_resyncs_full{{{PRIMARY}}}": "1x30 2x30 3x30 4x30 5x470"}
 FLAPPING = {f"redis_node_link_up{{{REPLICA}}}": "0x26 1x2 " * 20}
+STANDBY_LAG = f"redis_node_standby_lag_seconds{{{REPLICA}}}"
+STANDBY = {f'redis_node_role{{{PRIMARY}, role="primary"}}': "stale", STANDBY_LAG: always(1)}
 HOST_A = 'stack="shop", docker_host="a"'
 ON_HOST_A = {f'redis_node_up{{{PRIMARY}, docker_host="a"}}': always(1)}
 
@@ -108,6 +110,9 @@ def obstacle(cause: str, values: str = always(1)) -> dict[str, str]:
 CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("sentinel", {}, 599, set()),
     ("cluster", {}, 599, set()),
+    ("sentinel", STANDBY, 599, set()),
+    ("sentinel", STANDBY | {STANDBY_LAG: "0+1x599"}, 70, {"RedisStandbyLag"}),
+    ("sentinel", STANDBY | {f"redis_node_link_up{{{REPLICA}}}": always(0)}, 50, {"RedisStandbyLag"}),
     ("cluster", SWITCHED_OVER, 23, set()),
     ("cluster", SWITCHED_OVER, 100, set()),
     ("cluster", SLOWLY_SWITCHED_OVER, 25, set()),

@@ -219,7 +219,7 @@ def test_a_node_gets_its_declared_priority_once_it_is_in_sync_with_a_confirmed_p
     sent.touch()
     answers.write_text("\n".join(polls) + "\n")
     (tmp_path / "declared.conf").write_text("replica-priority 7\n")
-    shell(SYNC, ANSWERS=str(answers), SENT=str(sent), TOPOLOGY="sentinel", shared=str(tmp_path))
+    shell(SYNC, ANSWERS=str(answers), SENT=str(sent), TOPOLOGY="sentinel", shared=str(tmp_path), DATA=str(tmp_path))
     assert sent.read_text().split() == ["7"] * is_allowed
 
 

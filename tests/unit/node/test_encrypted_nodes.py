@@ -47,7 +47,7 @@ def sentinel_conf(folder: Path, learnt: str, **values: str) -> list[str]:
 
 def kept_role(folder: Path, server_conf: str, address: str = "10.0.0.11", port: str = "6379") -> str:
     (folder / "server.conf").write_text(server_conf)
-    script = f"{COMMON}. '{NODE_SCRIPTS}/role.sh'; kept_role"
+    script = f"{COMMON}. '{NODE_SCRIPTS}/role.sh'; . '{NODE_SCRIPTS}/promotion.sh'; kept_role"
     return shell(script, FOLDER=str(folder), ADDRESS=address, LINK_PORT=port).strip()
 
 

@@ -4,7 +4,7 @@ Pure, except for `ask_nodes`.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
@@ -90,6 +90,8 @@ def choose_sources(
         primaries = [node for node in primaries if known[node.name].slots]
         if uncovered(known[node.name].slots for node in primaries):
             _refuse_unreadable_shard(inventory, {node.shard for node in primaries}, reports)
+    elif not primaries and any(report.link.is_standby for report in known.values()):
+        return (_standby_source(known, inventory, max_lag_seconds),)
     elif len(primaries) != 1:
         names = ", ".join(node.name for node in primaries) or "none"
         raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names}); see redis-topologies status")
@@ -144,6 +146,18 @@ def _source(
         keys=report.info.keys,
         used_memory_bytes=report.info.used_memory_bytes,
         data_memory_bytes=report.info.data_memory_bytes,
+    )
+
+
+def _standby_source(known: Mapping[str, NodeReport], inventory: Inventory, max_lag_seconds: int) -> SnapshotSource:
+    """Raises CheckFailed when all nodes lag: the backup would be older than its date."""
+    for name, report in known.items():
+        lag = report.link.standby_lag_seconds
+        if report.link.link_up and lag is not None and lag <= max_lag_seconds:
+            return replace(_source(1, inventory.node(name), known, inventory, "primary", max_lag_seconds), role="replica")
+    raise CheckFailed(
+        f"no node of this standby is within {max_lag_seconds} s of the other site (backup.max_lag_seconds); "
+        f"see `redis-topologies status --stack {inventory.stack}`"
     )
 
 

@@ -26,6 +26,7 @@ def start_nodes(access: Access, containers: Containers) -> Observation:
     wait = Wait("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
     while True:
         observation = observe(access)
+        observation.require_no_standby("loading data")
         states = [observation.of(node.name) for node in inventory.data_nodes]
         waiting = [f"{one.name}: {one.problem or 'loading'}" for one in states if not one.reachable or one.loading]
         if not waiting and serving_primaries(observation, inventory):

@@ -20,6 +20,7 @@ from topologies.drills.faults.planned_change import Reshard, Switchover
 from topologies.drills.faults.process import Hang, HangUntilRestart, Kill, KillAndKeepDown, Stop
 from topologies.drills.faults.rolling_restart import RollingRestart
 from topologies.drills.faults.rotation import Rotate, RotateAuthority, RotateCertificates, RotatePasswords
+from topologies.drills.faults.site_loss import LoseSite
 from topologies.drills.faults.slow_consumer import SlowConsumer
 from topologies.drills.load.client_containers import MAIN_OCTET, as_node, cut_off_container, slow_consumer_container
 from topologies.servers.node_connections import endpoint, inside_endpoint
@@ -90,6 +91,7 @@ FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     ),
     "kill-held": lambda scene, _plan, targets: KillAndKeepDown(scene.containers, targets),
     "lose-host": lambda scene, _plan, targets: LoseHost(scene.containers, targets, scene.power),
+    "lose-site": lambda scene, _plan, targets: LoseSite(scene.containers, targets, scene.access, scene.report_progress),
     "drain-host": lambda scene, _plan, targets: DrainHost(scene.containers, targets, scene.access),
     "hang": lambda scene, _plan, targets: Hang(scene.containers, targets),
     "stop": lambda scene, _plan, targets: Stop(scene.containers, targets),

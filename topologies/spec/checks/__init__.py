@@ -19,6 +19,7 @@ from topologies.spec.checks.parameters import parameters
 from topologies.spec.checks.persistence import persistence
 from topologies.spec.checks.sentinel import sentinels
 from topologies.spec.checks.shape import applicable_fields, shape, surge
+from topologies.spec.checks.standby import standby
 from topologies.spec.checks.tls import encryption, rotation
 from topologies.spec.checks.users import users
 from topologies.spec.fields.stack import Spec
@@ -46,6 +47,7 @@ CHECKS: tuple[Callable[[Spec], Iterator[SpecFinding]], ...] = (
     encryption,
     rotation,
     hosts,
+    standby,
     traps_in_parameters,
     users,
     parameters,

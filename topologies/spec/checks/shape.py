@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import MAX_MEMBERS, MAX_SHARDS
 from topologies.spec.problems import NO_VALUE, SpecFinding, refuse, warn
@@ -34,7 +35,8 @@ def applicable_fields(spec: Spec) -> Iterator[SpecFinding]:
                 f"remove the section, or use topology {section}",
                 "topology",
             )
-    if "replication" in given and not spec.replica_count and not spec.replication.min_replicas_to_write:
+    is_for_standby = spec.replication.model_fields_set == {"replica_buffer"} and can_be_site(spec)
+    if "replication" in given and not (spec.replica_count or is_for_standby) and not spec.replication.min_replicas_to_write:
         yield warn("replication", NO_VALUE, "has no effect, because no node has replicas", "remove the section", "replicas")
 
 

@@ -14,6 +14,7 @@ from topologies.spec.fields.endpoint import EndpointSettings
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.rotation import RotationSettings
+from topologies.spec.fields.standby import StandbyOf
 from topologies.spec.fields.tls import Tls, TlsSettings
 from topologies.spec.objectives import Objectives
 from topologies.spec.stack_name import STACK_NAME
@@ -330,6 +331,7 @@ class Spec(_Model):
     backup: BackupSettings = BackupSettings()
     monitoring: MonitoringSettings | None = Field(None, description="`{}` turns on metrics, alerts and a live page")
     restore_from: RestoreFrom | None = Field(None, description="the backup that a new stack gets its data from")
+    standby_of: StandbyOf | None = Field(None, description="the stack at another site that this one follows, read-only")
     password_only_login: Flag = Field(
         False, description="also accept the password of `app` without a user name, as in `redis://:PASSWORD@host`"
     )

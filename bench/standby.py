@@ -1,0 +1,99 @@
+"""A Sentinel stack and its standby on two Docker engines: what a planned and a forced promotion cost a client that writes.
+
+usage, as root: python -m bench.standby [--rounds N] [--megabytes N]
+"""
+
+import os
+import tempfile
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from threading import Event
+from typing import Any
+
+import redis
+
+from bench.comparison import Comparison
+from tests.live.two_sites import HANG_SECONDS, Sites, promote, two_sites
+from topologies.commands._command import run
+from topologies.errors import CheckFailed, ExitCode
+from topologies.servers.application_client import application_client, primary_name
+from topologies.servers.node_connections import node_client
+from topologies.stack.inventory import Access
+
+PAUSE_SECONDS = 0.002
+WARM_UP_SECONDS = 1.0
+
+
+@contextmanager
+def writer(access: Access, node: str) -> Iterator[dict[str, float]]:
+    """Writes new keys to a node, whether it takes them or not. Yields when each was acknowledged."""
+    acknowledged, stop = dict[str, float](), Event()
+
+    def write() -> None:
+        with node_client(access, access.inventory.node(node), "app") as client:
+            while not stop.wait(PAUSE_SECONDS):
+                try:
+                    client.set(key := f"{access.inventory.stack}:{time.time_ns()}", "")
+                except redis.RedisError:  # the gap is what is measured
+                    continue
+                acknowledged[key] = time.monotonic()
+
+    with ThreadPoolExecutor(1) as pool:
+        job = pool.submit(write)
+        try:
+            yield acknowledged
+        finally:
+            stop.set()
+        job.result()
+
+
+def promotion(sites: Sites, is_forced: bool) -> tuple[float, float]:
+    """Seconds until the standby's first write (planned: from the source's last, forced: from the command), and of lost writes."""
+    sites.wait_in_sync()
+    source, standby = sites.source.access(), sites.standby.access()
+    with writer(source, primary_name(source)) as before, writer(standby, "node-1") as after:
+        time.sleep(WARM_UP_SECONDS)
+        if is_forced:
+            sites.machines.tell("lose", "1")
+        began = time.monotonic()
+        promote(sites.standby, *(["--force"] if is_forced else []))
+    client: Any = application_client(standby)
+    kept = [at for at, value in zip(before.values(), client.mget(list(before)), strict=True) if value is not None]
+    if is_forced:
+        sites.machines.tell("restart", "1")
+        sites.source.wait_healthy(source, HANG_SECONDS)
+        promote(sites.standby)
+    elif len(kept) < len(before):
+        raise CheckFailed(f"a planned promotion lost {len(before) - len(kept)} writes")
+    promote(sites.source)
+    last = max(before.values())
+    return min(after.values()) - (began if is_forced else last), last - max(kept)
+
+
+def compare(sites: Sites, rounds: int, megabytes: int) -> list[Comparison]:
+    client = application_client(sites.source.access())
+    for batch in range(megabytes):
+        client.mset({f"filler:{batch}:{number}": os.urandom(1000) for number in range(1000)})
+    pauses, _ = zip(*(promotion(sites, is_forced=False) for _ in range(rounds)), strict=True)
+    waits, losses = zip(*(promotion(sites, is_forced=True) for _ in range(rounds)), strict=True)
+    return [
+        Comparison("planned promotion: writes pause", "s", pauses, target=1),
+        Comparison("forced promotion: from the command until writes", "s", waits, target=5),
+        Comparison("writes lost with the site", "s", losses, target=1),
+    ]
+
+
+def main(rounds: int = 3, megabytes: int = 100) -> ExitCode:
+    """Print minimum, median and maximum of each figure, and its target."""
+    with tempfile.TemporaryDirectory() as folder, two_sites(Path(folder)) as sites:
+        figures = compare(sites, rounds, megabytes)
+    for figure in figures:
+        print(*filter(None, figure.cells), sep="; ")
+    return ExitCode.OK if all(figure.is_met for figure in figures) else ExitCode.MISSED
+
+
+if __name__ == "__main__":
+    run(main)

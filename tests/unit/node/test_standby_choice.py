@@ -1,0 +1,108 @@
+"""Whom a node of a standby follows: `standby_choice.sh` on hand-written answers."""
+
+import subprocess
+
+import pytest
+
+from topologies.paths import NODE_SCRIPTS
+
+
+def info(keys=100, **fields):
+    return {
+        "redis_version": "8.8.0",
+        "run_id": "process",
+        "loading": 0,
+        "master_replid": "one",
+        **fields,
+        "db0": f"keys={keys},expires=0",
+    }
+
+
+def primary(*replicas, lag=0, **fields):
+    lines = {f"slave{number}": f"ip=10.0.0.{number},port=6380,state=online,offset=9,lag={lag}" for number in replicas}
+    return info(**{"role": "master", "master_repl_offset": 500, **lines, **fields})
+
+
+def replica(of=9, link="up", offset=500, **fields):
+    return info(role="slave", master_host="site", master_port=of, master_link_status=link, slave_repl_offset=offset, **fields)
+
+
+DOWN, NEW, STRICT = replica(link="down"), {"master_replid": "two"}, {"min_slaves_good_slaves": 1}
+PROMOTED = {**NEW, "master_replid2": "one", "second_repl_offset": 501}
+STALLED = replica(1, offset=400, master_last_io_seconds_ago=30)
+CASES = {
+    # name: this node, the nodes of the other site, the decision
+    "a replica before the primary": (DOWN, [primary(2), replica()], "connect site:2"),
+    "a standalone": (DOWN, [primary()], "connect site:1"),
+    "the present replica": (replica(2), [primary(2, 3), replica(), replica()], "stay"),
+    "never a primary that counts replicas": (replica(1), [primary(**STRICT), {}], "wait"),
+    "no replica that is cut off": (replica(2), [primary(2, lag=9), replica()], "connect site:1"),
+    "no replica that is behind": (DOWN, [primary(2, **STRICT), replica(offset=400)], "wait"),
+    "a failover": (DOWN, [{}, primary(3, **PROMOTED), replica(**NEW)], "connect site:3"),
+    "a failover that lost writes": (replica(link="down", offset=600), [{}, primary(**PROMOTED)], "keep"),
+    "a replaced primary still answers": (DOWN, [primary(), primary(3, **PROMOTED), replica(**NEW)], "connect site:3"),
+    "only a replaced primary answers": (DOWN, [primary(**NEW), {}, {}], "wait"),
+    "two equal primaries": (DOWN, [primary(), primary(**NEW)], "wait"),
+    "the other site is a standby": (DOWN, [replica(replica_announced=0)], "wait"),
+    "a cut link": (replica(1), [{}], "stay"),
+    "a stalled link": (STALLED, [primary(repl_backlog_size=1000)], "connect site:1"),
+    "a stalled link beyond the backlog": (STALLED, [primary(repl_backlog_size=50)], "stay"),
+    "a saturated link": (replica(2), [primary(2), {}], "stay"),
+    "a copy is under way": (replica(link="down", master_sync_in_progress=1), [primary(**NEW)], "stay"),
+    "a restarted source": (DOWN, [primary(**NEW)], "keep"),
+    "a loading source": (DOWN, [primary(loading=1, keys=5, **NEW)], "wait"),
+    "an empty source": (DOWN, [primary(keys=0, **NEW)], "smaller"),
+    "an older source": (DOWN, [primary(keys=89, **NEW)], "smaller"),
+    "a source that was flushed": (DOWN, [primary(keys=0)], "connect site:1"),
+    "a new node": (replica(link="down", offset=1, keys=0), [primary(**NEW)], "connect site:1"),
+    "a restarted node": (replica(link="down", offset=1, master_replid="random"), [primary(keys=0)], "connect site:1"),
+    "a newer engine": (DOWN, [primary(redis_version="8.10.0")], "newer"),
+}
+
+
+def decide(folder, own, others, judged="-"):
+    for name, fields in {"self": own, **{f"site:{number}": node for number, node in enumerate(others, 1)}}.items():
+        (folder / name).write_text("".join(f"{field}:{value}\r\n" for field, value in fields.items()))
+    nodes = " ".join(f"10.0.0.{number}=site:{number}" for number in range(1, len(others) + 1))
+    script = """. "$0"; ANSWERS=$1 SOURCE_NODES=$2 judged=$3 history=one position=500
+        read_self; position_before=$position; decide; echo $decision; [ $decision != connect ] || echo $target"""
+    command = ["sh", "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
+    return " ".join(subprocess.check_output(command, stderr=subprocess.STDOUT, text=True).split())
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_decision(tmp_path, name):
+    own, others, expected = CASES[name]
+    assert decide(tmp_path, own, others) == expected
+
+
+@pytest.mark.parametrize(
+    ("judged", "keys", "expected"),
+    [("smaller", 999, "smaller"), ("accepted", 0, "keep"), ("kept:process", 0, "connect site:1"), ("kept:other", 0, "smaller")],
+)
+def test_a_refusal_lasts_until_it_is_accepted_and_the_data_is_kept(tmp_path, judged, keys, expected):
+    assert decide(tmp_path, DOWN, [primary(keys=keys, **NEW)], judged) == expected
+
+
+@pytest.mark.parametrize(
+    ("answer", "states", "expected"),
+    [
+        ("one", "connecting handshake sync", "park give follow take"),
+        ("one", "connect sync", "park give follow take park"),
+        ("one", "handshake connecting sync", "park give follow take park"),
+        ("two", "connect", "park give take park"),
+    ],
+)
+def test_a_node_has_the_login_for_one_attempt_at_the_server_that_was_checked(tmp_path, answer, states, expected):
+    (tmp_path / "states").write_text("\n".join(states.split()) + "\n")
+    functions = (NODE_SCRIPTS / "standby.sh").read_text().partition("umask 077")[2].partition("\nANSWERS=")[0]
+    script = f"""DATA=. PORT=0 target=site:1 running=one; {functions}
+        me() {{ echo OK; [ $2 = site ] && echo follow >&2 || echo park >&2; }}
+        ask() {{ read -r state <&3; printf '\\n\\n\\n%s\\n' $state; }}
+        give_login() {{ echo give >&2; }}; take_login() {{ echo take >&2; }}; read_info() {{ run_id=$running; }}
+        probe_node() {{ running={answer}; }}; look_at_self() {{ :; }}; say() {{ :; }}; centiseconds() {{ echo 5; }}
+        connect 3< states"""
+    assert (
+        subprocess.check_output(["sh", "-uc", script], cwd=tmp_path, stderr=subprocess.STDOUT, text=True).split()
+        == expected.split()
+    )

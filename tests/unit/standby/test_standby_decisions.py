@@ -1,0 +1,130 @@
+"""Which stacks can be linked, what convergence and `status` make of a standby, and who is promoted."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.observations import blank, inventory_of, observed, primary, replica, sentinel, server, watched
+from topologies.converge.converge import decide
+from topologies.errors import InvalidInput
+from topologies.health.observation import NodeState
+from topologies.health.problems import shape_problems
+from topologies.health.verdict import verdict
+from topologies.servers.replies import Replication
+from topologies.spec.checks import check
+from topologies.spec.fields.stack import Spec
+from topologies.standby.compatibility import require_compatible
+from topologies.standby.promotion import obstacle
+from topologies.standby.record import Record, best_copy, parse_record
+from topologies.throwaway.isolation import isolated
+
+SITE = {"tls": "required", "network": {"address": "192.0.2.1"}, "engine": {"version": "8.0"}}
+STANDBY = {**SITE, "standby_of": {"stack": "main"}}
+INVENTORY = inventory_of("sentinel", **STANDBY)
+IDLE = {node.name: sentinel(INVENTORY, node.name, None) for node in INVENTORY.sentinels}
+NAMES = ("node-1", "node-2", "node-3")
+
+
+def follower(name, keys=10, **changes):
+    link = Replication("replica", 100, "one", "192.0.2.2", 13034, link_up=True, is_standby=True, standby_lag_seconds=1)
+    return NodeState(name, info=server(replace(link, **changes), keys))
+
+
+def site(*nodes):
+    return observed(INVENTORY, IDLE | {name: follower(name) for name in NAMES} | {node.name: node for node in nodes})
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"topology": "cluster"}, "backup.point_in_time"),
+        ({"tls": "preferred"}, "must be encrypted"),
+        ({"network": {}}, "the other site cannot reach"),
+        ({"restore_from": {"stack": "main"}}, "gets its data from its source"),
+        ({"parameters": {"replica-priority": 5}}, "set it themselves"),
+    ],
+)
+def test_a_spec_that_cannot_be_a_standby_is_refused(fields, reason):
+    spec = Spec.model_validate({"topology": "sentinel", **STANDBY, **fields})
+    assert reason in " ".join(map(str, check(spec, "shop").problems))
+
+
+@pytest.mark.parametrize(
+    ("fields", "reason"),
+    [
+        ({"topology": "cluster"}, "backup.point_in_time"),
+        ({"engine": {"version": "8.8"}}, "cannot read the data of redis 8.8"),
+        ({"memory": {"maxmemory": "1gb"}}, "memory.maxmemory to 1gb"),
+        ({"memory": {"maxmemory": "64mb"}}, "exhaust the source's memory"),
+        ({"parameters": {"databases": 32}}, "databases to 32"),
+        ({"users": {"reader": "+get"}}, "lacks the users reader"),
+        ({"password_only_login": True}, "set password_only_login"),
+    ],
+)
+def test_a_source_that_does_not_fit_is_refused(fields, reason):
+    with pytest.raises(InvalidInput, match=reason):
+        require_compatible("dr", INVENTORY.declared, inventory_of(**{"topology": "standalone", **SITE, **fields}))
+
+
+def test_a_sandbox_follows_no_real_stack():
+    assert "standby_of" not in isolated(STANDBY)
+
+
+@pytest.mark.parametrize("nodes", [map(blank, NAMES), [follower(name, link_up=False) for name in NAMES], [blank("node-1")]])
+def test_convergence_promotes_no_node_of_a_standby(nodes):
+    assert decide(site(*nodes), INVENTORY).actions == ()
+
+
+def test_the_spec_does_not_undo_a_promotion():
+    inventory = inventory_of("sentinel", standby_of={"stack": "main"})
+    assert decide(observed(inventory, watched(inventory)), inventory).is_done
+
+
+@pytest.mark.parametrize(
+    ("changes", "line"),
+    [
+        ({}, "ok: standby, 1 s behind"),
+        ({"standby_lag_seconds": 11}, "degraded: node-2 lags behind the other site; it may lack the writes of the last 11 s"),
+        ({"link_up": False, "standby_lag_seconds": None}, "degraded: node-2 has no link to the other site; its lag is unknown"),
+    ],
+)
+def test_the_link_decides_the_verdict_but_not_the_shape(changes, line):
+    observation = site(follower("node-2", **changes))
+    assert (verdict(observation, INVENTORY).line, shape_problems(observation, INVENTORY)) == (line, ())
+
+
+SYNCED = Record(history="one", position=100, synced_at=50)
+RESTARTED = {"has_never_synced": True, "replication_id": "random", "offset": 1}
+
+
+@pytest.mark.parametrize(
+    ("node", "record", "expected"),
+    [
+        (follower("node-3"), SYNCED, "node-2"),
+        (follower("node-3", offset=101), replace(SYNCED, synced_at=49), "node-3"),
+        (follower("node-3", offset=999, replication_id="former"), replace(SYNCED, synced_at=9), "node-2"),
+        (follower("node-3", replication_id="former"), replace(SYNCED, synced_at=9, has_refused_data=True), "node-3"),
+        (follower("node-3", **RESTARTED), replace(SYNCED, position=900), "node-3"),
+        (follower("node-3", keys=0, **RESTARTED), replace(SYNCED, position=900), "node-2"),
+    ],
+)
+def test_the_best_copy_is_promoted(node, record, expected):
+    assert best_copy(site(node), dict.fromkeys(NAMES, SYNCED) | {"node-3": record}, preferred="node-2") == expected
+
+
+def test_a_standby_that_never_copied_anything_is_not_promoted():
+    assert best_copy(site(*(follower(name, keys=0) for name in NAMES)), dict.fromkeys(NAMES, Record()), None) is None
+
+
+def test_a_half_written_state_counts_as_unknown():
+    assert parse_record("other:main 12ab\nforced:yes\nstate:stay - on") == Record("main", "12ab", was_forced=True)
+
+
+def test_of_two_writable_sites_only_the_one_promoted_last_may_win():
+    writable = site(primary("node-1", keys=5))
+    assert obstacle(writable, writable, was_forced=True) is None
+    assert "was not promoted last" in obstacle(writable, writable, was_forced=False)
+
+
+def test_a_planned_promotion_waits_for_a_failover_at_the_source():
+    assert "has no primary" in obstacle(site(), site(*(replica(name, "10.0.0.1") for name in NAMES)), was_forced=False)

@@ -1,0 +1,80 @@
+"""The loss of a whole site. Its data comes back from the standby, so the final read shows what a forced promotion loses."""
+
+import time
+from collections.abc import Sequence
+from typing import ClassVar
+
+from topologies.converge.actions import Action
+from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import wait_for
+from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.drills.faults.process import START_SECONDS, KillAndKeepDown, ensure_all_running
+from topologies.errors import ToolkitError
+from topologies.health.observation import observe
+from topologies.health.problems import find_problems
+from topologies.progress import Report
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.lock import SWITCHOVER
+from topologies.stack.stack import locks_of
+from topologies.standby.linking import await_links
+from topologies.standby.promotion import prepare_to_follow, promote, promote_by_force
+from topologies.standby.roles import MARK, SAVE_ROLE, send, stop_watching
+from topologies.standby.site import Site, is_managed_elsewhere, other_site
+
+
+class LoseSite(KillAndKeepDown):
+    """The nodes are marked to restart as a standby, so the two sites never both take writes, even if the drill is killed."""
+
+    name: ClassVar[str] = "lose-site"
+
+    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report: Report) -> None:
+        super().__init__(containers, targets)
+        self._site, self._report, self._is_lost = Site(access), report, False
+        self._nodes = [node.name for node in access.inventory.data_nodes]
+        standby = None if is_managed_elsewhere(access) else other_site(access, self._site.read(self._nodes))
+        if standby is None:
+            raise FaultFailed(f"stack {self._site.name} has no standby in this project; see docs/guide/standby.md")
+        self._standby = standby
+
+    def prepare(self) -> None:
+        there = observe(self._standby.access)
+        if not there.is_standby or find_problems(there, self._standby.inventory):
+            raise FaultFailed(f"{there.stack} is no healthy standby; see `redis-topologies status --stack {there.stack}`")
+        self._before = observe(self._site.access)
+        prepare_to_follow(self._site, self._before, self._standby)
+
+    def inject(self) -> str:
+        self._is_lost, access = True, self._site.access
+        with Fleet(access) as fleet:
+            send(fleet, access, stop_watching(self._before, access.inventory))
+            send(fleet, access, [Action(name, (MARK, SAVE_ROLE), None) for name in self._nodes])
+        return super().inject()
+
+    def evidence(self) -> str:
+        ended, began = super().evidence(), time.monotonic()
+        with locks_of(self._standby.access).hold(SWITCHOVER):
+            done = promote_by_force(self._standby.access, self._report)
+        return f"{ended}; {done.primary} of {self._standby.name} was promoted in {time.monotonic() - began:.1f} s"
+
+    def heal(self) -> str:
+        if not self._is_lost:
+            return "nothing to heal"
+        self._is_lost = False
+        try:
+            self._come_back()
+        except ToolkitError as error:
+            remedy = f"`redis-topologies promote --stack {self._site.name}` moves the writes back"
+            raise FaultFailed(f"{error}; {remedy}") from None
+        return f"{self._site.name} takes the writes again, and {self._standby.name} follows it"
+
+    def _come_back(self) -> None:
+        access = self._site.access
+        ensure_all_running(self.containers, self.targets)
+        wait_for("all nodes", lambda: "up" if all(node.reachable for node in observe(access).nodes) else None, START_SECONDS)
+        if not observe(self._standby.access).is_standby:
+            with Fleet(access) as fleet:
+                await_links(self._site, fleet, self._nodes, self._standby.name, self._report)
+        else:  # the drill ended before the promotion
+            promote_by_force(access, self._report)
+        promote(access, self._report)

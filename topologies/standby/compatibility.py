@@ -1,0 +1,46 @@
+"""Whether one stack can hold the data of another, and serve its applications. Pure."""
+
+from collections.abc import Iterator
+from pathlib import PurePosixPath
+
+from topologies.byte_sizes import MIB, write_bytes
+from topologies.errors import InvalidInput
+from topologies.plan.memory import SERVER, container_limit
+from topologies.spec.checks.standby import site_findings
+from topologies.spec.engine_versions import reads_data_of, release
+from topologies.spec.fields.stack import Spec
+from topologies.stack.inventory import DEFAULT_DATABASES, Inventory
+
+
+def require_compatible(stack: str, spec: Spec, source: Inventory) -> None:
+    """Raises InvalidInput with every reason why `stack` cannot follow `source`."""
+    reasons = (*(f"in {source.stack}, {found}" for found in site_findings(source.declared)), *_shortfalls(spec, source.declared))
+    if reasons:
+        raise InvalidInput(f"stack {stack} cannot be the standby of {source.stack}:", reasons)
+
+
+def _shortfalls(spec: Spec, source: Spec) -> Iterator[str]:
+    reader, writer = (release(engine.name, engine.version) for engine in (spec.engine, source.engine))
+    if not reads_data_of(reader, writer):
+        yield f"its engine is {reader}, which cannot read the data of {writer}; use that engine"
+    if missing := _modules(source) - _modules(spec):
+        yield f"it lacks the modules {', '.join(sorted(missing))}; use the same image and engine.modules"
+    if spec.memory.maxmemory < source.memory.maxmemory:
+        yield f"it has less memory; set memory.maxmemory to {write_bytes(source.memory.maxmemory)}"
+    # Only the container of a node without replicas can lack this room.
+    if source.replication.replica_buffer > (room := container_limit(source) - source.memory.maxmemory - SERVER):
+        yield f"a slow link could exhaust the source's memory; there, set replication.replica_buffer to {room // MIB // 2}mb"
+    if _databases(spec) < _databases(source):
+        yield f"it has fewer databases; set parameters.databases to {_databases(source)}"
+    if missing := source.users.keys() - spec.users.keys():
+        yield f"it lacks the users {', '.join(sorted(missing))}; add them to `users`"
+    if source.password_only_login and not spec.password_only_login:
+        yield "it refuses logins without a user name; set password_only_login"
+
+
+def _modules(spec: Spec) -> set[str]:
+    return {PurePosixPath(module.split()[0]).name for module in spec.engine.modules or ()}
+
+
+def _databases(spec: Spec) -> int:
+    return int(spec.parameters.get("databases", DEFAULT_DATABASES))

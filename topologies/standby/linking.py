@@ -1,0 +1,162 @@
+"""What `up` does for two sites: it checks the source, links the standby's nodes, and passes new secrets and addresses on."""
+
+from collections.abc import Collection
+
+from topologies.converge.restart_order import is_copying
+from topologies.converge.wait_until_settled import COPY_SECONDS
+from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
+from topologies.health.observation import Observation, look, observe
+from topologies.progress import Report
+from topologies.servers.node_connections import Fleet
+from topologies.spec.checks.standby import can_be_site
+from topologies.spec.fields.stack import Spec
+from topologies.stack.inventory import Access
+from topologies.standby.compatibility import require_compatible
+from topologies.standby.record import REFUSALS
+from topologies.standby.roles import into_standby, is_or_becomes_standby, out_of_standby, send, stop_watching
+from topologies.standby.site import Site, answering, is_managed_elsewhere, link_digest, open_source, other_site
+from topologies.waiting import Wait
+
+LINK_SECONDS = 30.0
+POLL_SECONDS = 0.5
+
+
+def require_source(stack: str, spec: Spec) -> None:
+    """Before a new standby is created: raises ToolkitError unless its source fits, answers and has no other standby."""
+    if spec.standby_of is None:
+        return
+    if spec.standby_of.stack == stack:
+        raise InvalidInput(f"standby_of.stack is {stack}, which is this stack; give the standby another name")
+    source = Site(open_source(spec.standby_of))
+    require_compatible(stack, spec, source.inventory)
+    observation = _observe_source(source.access)
+    if spec.standby_of.outputs is None and not source.inventory.declared.standby_of:
+        present = other_site(source.access, source.read(answering(observation)))
+        if present and present.name != stack:
+            raise InvalidInput(f"stack {source.name} has the standby {present.name} already, and can have only one")
+    elif (named := source.inventory.declared.standby_of) and named.stack != stack:
+        raise InvalidInput(f"stack {source.name} is linked to {named.stack}; remove standby_of from its spec, and run `up` on it")
+
+
+def _observe_source(source: Access) -> Observation:
+    """Raises InvalidInput for a wrong password or CA, and Unreachable without a primary."""
+    observation, name = observe(source), source.inventory.stack
+    problems = [str(node.problem) for node in observation.nodes if node.foreign]
+    with Fleet(source, map(source.inventory.node, answering(observation)), user="backup") as fleet:
+        replies = fleet.each(lambda link: link.ask("ROLE")).values()
+    problems += [str(reply) for reply in replies if isinstance(reply, ToolkitError) and not isinstance(reply, Unreachable)]
+    if problems:
+        raise InvalidInput(f"the outputs of the source {name} do not fit its servers: {problems[0]}")
+    if observation.is_standby:
+        raise Unreachable(f"the source {name} is a standby itself; run `redis-topologies promote` on the site with the data")
+    if not any(node.is_primary for node in observation.nodes):
+        reason = next((node.problem for node in observation.nodes if node.problem), "all its nodes are replicas")
+        raise Unreachable(f"the source {name} has no primary that answers: {reason}")
+    return observation
+
+
+def place_nodes(fleet: Fleet, access: Access, observation: Observation, report: Report) -> None:
+    """Link the nodes of a standby to the other site. At the site that takes writes, fetch those that missed the promotion."""
+    site = Site(access)
+    if is_or_becomes_standby(observation, site.inventory):
+        _link(site, fleet, observation, report)
+        return
+    primary = next(node.name for node in observation.nodes if node.is_primary)
+    late = [node.name for node in observation.nodes if node.is_standby]
+    site.follower(late, "stop")
+    send(fleet, access, [out_of_standby(site.inventory, name, primary, is_current=False) for name in late])
+    report(f"{', '.join(late)} missed the promotion, and will follow {primary}")
+
+
+def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) -> None:
+    names = answering(observation)
+    records, new = site.read(names), [name for name in names if not observation.of(name).is_standby]
+    if any(not observation.of(name).is_unplaced for name in new) or any(record.was_forced for record in records.values()):
+        raise CheckFailed(
+            f"stack {site.name} has no primary, and a promotion has not reached all its nodes; run that `promote` again"
+        )
+    try:
+        if (source := other_site(site.access, records)) is None:
+            raise Unreachable(f"stack {site.name} is a standby, but its source is not up, or no `standby_of` links the two")
+        at_source = _observe_source(source.access)
+    except Unreachable as error:
+        if new:
+            raise
+        site.follower(names, "start")
+        report(f"the standby keeps its data and waits: {error}")
+        return
+    require_compatible(site.name, site.inventory.declared, source.inventory)
+    site.write_link(names, source.access)
+    if not is_managed_elsewhere(site.access):
+        source.write_link(answering(at_source), site.access)
+        source.forget(answering(at_source), "forced")
+    send(fleet, site.access, stop_watching(observation, site.inventory))
+    send(fleet, site.access, [into_standby(observation.of(name)) for name in new])
+    accepted = [name for name in names if records[name].has_refused_data and site.inventory.declared.change.accept_loss]
+    site.mark(accepted, "accept")
+    site.follower(names, "start")
+    await_links(site, fleet, names, source.name, report, accepted)
+
+
+def await_links(
+    site: Site, fleet: Fleet, names: Collection[str], source: str, report: Report, accepted: Collection[str] = ()
+) -> None:
+    """Wait until nodes have the data of the other site. Raises CheckFailed when one refuses it, or cannot reach it."""
+    what = f"stack {site.name} to follow {source}"
+    quiet, whole = Wait(what, LINK_SECONDS, POLL_SECONDS), Wait(what, COPY_SECONDS)
+    while True:
+        observation = look(fleet, site.inventory)
+        if not (waiting := [name for name in names if not observation.of(name).follows_other_site]):
+            report(f"stack {site.name} is the standby of {source}")
+            return
+        if is_copying(observation) or any(node.info.persistence.save_in_progress for node in observation.nodes if node.info):
+            quiet.restart()
+        for name, record in site.read(waiting).items():
+            if record.decision == "smaller" and name not in accepted:
+                reason, remedy = REFUSALS[record.decision]
+                raise CheckFailed(f"{name} of {site.name} keeps its data, because {reason}; {remedy.format(stack=site.name)}")
+        if not (whole.left and quiet.pause(", ".join(waiting))):
+            site.follower(waiting, "probe")
+            raise CheckFailed(f"timed out waiting for {what}; it keeps trying, see `redis-topologies status --stack {site.name}`")
+
+
+def update_standby(access: Access, observation: Observation, report: Report) -> None:
+    """Give the standby of a stack its current addresses, CA and password. A standby that is away does not fail the update."""
+    spec = access.inventory.declared
+    if observation.is_standby or not can_be_site(spec):
+        return
+    site, names = Site(access), answering(observation)
+    try:
+        records = site.read(names)
+    except ToolkitError as error:
+        report(f"warning: if this stack has a standby, run `up` on that too: {error}")
+        return
+    known = next((record.other_site for record in records.values() if record.other_site), None)
+    if spec.standby_of and known is None:
+        raise CheckFailed(
+            f"stack {site.name} has data of its own, so it does not become a standby. Remove standby_of, or delete that data "
+            f"first: `redis-topologies down --stack {site.name} --data delete`"
+        )
+    try:
+        if is_managed_elsewhere(access) or (other := other_site(access, records)) is None:
+            return
+        site.write_link(names, other.access)
+        there = observe(other.access)
+        other.write_link(answering(there), access)
+        if silent := [node.problem for node in there.nodes if node.problem]:
+            raise Unreachable(silent[0])
+        require_compatible(other.name, other.inventory.declared, site.inventory)
+    except ToolkitError as error:
+        report(f"warning: the other site needs `redis-topologies up --stack {known}`: {error}")
+
+
+def has_outdated_link(access: Access) -> bool:
+    """Whether the nodes of a standby lack the current addresses, CA or password of the other site. In doubt they do."""
+    if not can_be_site(access.inventory.declared) or not (observation := observe(access)).is_standby:
+        return False
+    try:
+        records = Site(access).read(answering(observation))
+        other = other_site(access, records)
+    except ToolkitError:  # the convergence reports it
+        return True
+    return other is None or any(record.link_digest != link_digest(other.access) for record in records.values())

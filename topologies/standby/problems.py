@@ -1,0 +1,48 @@
+"""What `status` says about the other site: why a standby refuses to follow it, and whether both take writes."""
+
+from dataclasses import replace
+
+from topologies.errors import ToolkitError
+from topologies.health.observation import Observation, observe
+from topologies.health.problem_types import PlainProblem
+from topologies.health.standby_problems import STANDBY_LINK, link_problems, link_summary
+from topologies.health.verdict import StackVerdict
+from topologies.stack.inventory import Access
+from topologies.standby.record import REFUSALS, Record
+from topologies.standby.site import Site, answering, is_managed_elsewhere, other_site
+
+BOTH_SITES = "both_sites_writable"
+"""A kind of problem; part of the `--json` output."""
+
+
+def with_other_site(judged: StackVerdict, access: Access, observation: Observation) -> StackVerdict:
+    """Trouble at the standby is only a warning for its source."""
+    try:
+        records = Site(access).read(answering(observation))
+        if observation.is_standby:
+            return _with_refusals(judged, records)
+        if (other := other_site(access, records)) is None:
+            return judged
+    except ToolkitError as error:
+        return replace(judged, warnings=(*judged.warnings, f"whether another site follows is unknown: {error}"))
+    there = observe(other.access)
+    if all(any(node.is_primary for node in site.nodes) for site in (observation, there)):
+        is_newer = any(record.was_forced for record in records.values()) or not any(node.keys for node in there.nodes)
+        new, old = (observation.stack, other.name) if is_newer else (other.name, observation.stack)
+        remedy = f"take {old} down" if is_managed_elsewhere(access) else f"redis-topologies promote --stack {new}"
+        problem = PlainProblem(BOTH_SITES, (), f"both sites take writes: {old} does not follow {new}", remedy=remedy)
+        return replace(judged, problems=(problem, *judged.problems))
+    if there.is_standby and not any(link_problems(there)):
+        return replace(judged, summary=f"{judged.summary}; {other.name} is its {link_summary(there)}")
+    warning = f"{other.name} does not follow this stack; see `redis-topologies status --stack {other.name}`"
+    return replace(judged, warnings=(*judged.warnings, warning))
+
+
+def _with_refusals(judged: StackVerdict, records: dict[str, Record]) -> StackVerdict:
+    refusals = {name: REFUSALS[record.decision] for name, record in records.items() if record.decision in REFUSALS}
+    others = [problem for problem in judged.problems if problem.kind != STANDBY_LINK or problem.nodes[0] not in refusals]
+    explained = [
+        PlainProblem(STANDBY_LINK, (name,), f"{name} keeps its data and follows nobody, because {reason}", remedy=remedy)
+        for name, (reason, remedy) in refusals.items()
+    ]
+    return replace(judged, problems=(*others, *explained))

@@ -1,0 +1,269 @@
+"""Moves the writes to a standby. Every step follows from what the servers say, so an interrupted promotion is run again.
+
+The old site stops taking writes, and has saved that, before the new one begins.
+"""
+
+import logging
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from topologies.converge.converge import reach_shape
+from topologies.converge.hand_back import sole_primary
+from topologies.converge.sentinels import decide_sentinels
+from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
+from topologies.health.observation import Observation, look
+from topologies.progress import Report
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.replies import Replication, server_info, text
+from topologies.stack.inventory import Access
+from topologies.stack.lock import SWITCHOVER
+from topologies.stack.stack import locks_of
+from topologies.standby.compatibility import require_compatible
+from topologies.standby.linking import await_links
+from topologies.standby.record import Record, best_copy
+from topologies.standby.roles import into_standby, out_of_standby, send, stop_watching
+from topologies.standby.site import Site, answering, is_managed_elsewhere, other_site
+from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
+from topologies.waiting import wait_until
+
+PAUSED_SECONDS = 1.0
+"""For the standby to catch up while writes wait. Sentinels take a primary that pauses much longer for dead."""
+
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True)
+class Promoted:
+    """`standby` is the stack that follows now. A forced promotion has none, but the last `record` of the new primary."""
+
+    primary: str
+    standby: str | None = None
+    pause_seconds: float | None = None
+    record: Record | None = None
+
+
+class _Side:
+    """A site, its open connections, and its state before the promotion."""
+
+    def __init__(self, site: Site, fleet: Fleet) -> None:
+        self.site, self.fleet, self.name = site, fleet, site.name
+        self.before = self.look()
+        self.nodes, self.primary = answering(self.before), sole_primary(self.before)
+
+    def look(self) -> Observation:
+        return look(self.fleet, self.site.inventory)
+
+    def require_all_nodes(self, promoted: str) -> None:
+        for node in self.before.nodes:
+            if not node.reachable or node.loading:
+                raise Unreachable(
+                    f"a planned promotion needs every node, but in stack {self.name} {node.problem or f'{node.name} is loading'}"
+                    f". Nothing was changed; if a site is lost, run `redis-topologies promote --stack {promoted} --force`"
+                )
+        self.before.require_open("a promotion")
+
+
+def promote_by_force(access: Access, report: Report) -> Promoted:
+    """Promote without a word to the other site. Raises CheckFailed when no node has a copy."""
+    with Fleet(access) as fleet:
+        new = _Side(Site(access), fleet)
+        records = _records(new)
+        primary = new.primary or best_copy(new.before, records, access.inventory.published_primary)
+        if primary is None or (not new.primary and any(_is_ordinary_replica(new.before, name) for name in new.nodes)):
+            raise CheckFailed(
+                f"stack {new.name} is no standby with a whole copy, so nothing was promoted; see `redis-topologies status "
+                f"--stack {new.name}`"
+            )
+        with _without_followers(new):
+            if not new.primary:
+                new.site.mark(new.nodes, "forced")
+            _take_writes(new, primary)
+        report(f"{primary} of stack {new.name} is primary")
+        reach_shape(fleet, access, report, away=[node.name for node in new.before.nodes if not node.reachable])
+        needed = access.inventory.declared.replication.min_replicas_to_write
+        if len(_replication(fleet.links[primary]).replicas) < needed:
+            raise CheckFailed(
+                f"{primary} is primary, but refuses writes because replication.min_replicas_to_write is {needed}; bring its "
+                f"replicas back with `redis-topologies up --stack {new.name}`"
+            )
+    return Promoted(primary, record=None if new.primary else records[primary])
+
+
+def _is_ordinary_replica(observation: Observation, name: str) -> bool:
+    """Such a node has followed a primary of its own site, and may have newer data than one that missed the promotion."""
+    return not (observation.of(name).is_standby or observation.of(name).is_unplaced)
+
+
+def promote(access: Access, report: Report) -> Promoted:
+    """Swap the roles of two sites without loss. After a forced promotion, make the old site the standby."""
+    with Fleet(access) as fleet:
+        new = _Side(Site(access), fleet)
+        records = _records(new)
+        other = _other_site(access, records)
+        with locks_of(other.access).hold(SWITCHOVER), Fleet(other.access) as other_fleet:
+            old = _Side(other, other_fleet)
+            _prepare(new, old, was_forced=any(record.was_forced for record in records.values()))
+            primary = new.primary or access.inventory.published_primary or new.nodes[0]
+            with _without_followers(new):
+                pause_seconds = _swap(new, old, primary)
+            report(f"{primary} of stack {new.name} is primary, and {old.name} refuses writes")
+            new.site.forget(new.nodes, "forced", "state")
+            other.follower(old.nodes, "start")
+            reach_shape(fleet, access, report)
+            await_links(other, other_fleet, old.nodes, new.name, report)
+    return Promoted(primary, other.name, pause_seconds)
+
+
+def _records(side: _Side) -> dict[str, Record]:
+    if not side.nodes:
+        raise Unreachable(f"no data node of stack {side.name} answers; run `redis-topologies up --stack {side.name}`")
+    records = side.site.read(side.nodes)
+    if not any(record.other_site for record in records.values()):
+        raise UsageError(f"stack {side.name} is no standby; to promote one of its replicas, use `redis-topologies switchover`")
+    return records
+
+
+def _other_site(access: Access, records: dict[str, Record]) -> Site:
+    force = f"`redis-topologies promote --stack {access.inventory.stack} --force`"
+    if is_managed_elsewhere(access):
+        raise UsageError(f"saved outputs cannot make the source a standby; stop its applications, take it down, and run {force}")
+    try:
+        other = other_site(access, records)
+    except ToolkitError as error:
+        raise Unreachable(f"the other site cannot be read: {error}. If it is lost, run {force}") from None
+    if other is None:
+        raise Unreachable(f"the other site is not up, or no `standby_of` links the two. If it is lost, run {force}")
+    return other
+
+
+def obstacle(new: Observation, old: Observation, was_forced: bool) -> str | None:
+    """Why `old` must not become the standby of `new`; all their nodes answer. Pure."""
+    if new.is_standby:
+        unsettled = None if old.is_standby or sole_primary(old) else old.stack
+    else:
+        unsettled = None if sole_primary(new) else new.stack
+    if unsettled:
+        return f"stack {unsettled} has no primary, or several; see `redis-topologies status --stack {unsettled}`"
+    if not (new.is_standby or old.is_standby or was_forced) and any(node.keys for node in old.nodes):
+        return (
+            f"both sites take writes, and {new.stack} was not promoted last; run `redis-topologies promote --stack {old.stack}`"
+        )
+    return None
+
+
+def _prepare(new: _Side, old: _Side, was_forced: bool) -> None:
+    for side in (new, old):
+        side.require_all_nodes(new.name)
+    if reason := obstacle(new.before, old.before, was_forced):
+        raise CheckFailed(f"nothing was changed: {reason}")
+    prepare_to_follow(old.site, old.before, new.site)
+
+
+def prepare_to_follow(site: Site, observation: Observation, other: Site) -> None:
+    """Raises ToolkitError unless the nodes of `site` can hold the data of `other`, and reach it. No role changes."""
+    names = answering(observation)
+    require_compatible(site.name, site.inventory.declared, other.inventory)
+    site.write_link(names, other.access)
+    site.follower(names, "probe")
+    site.forget([name for name in names if not observation.of(name).is_standby], "state")
+
+
+@contextmanager
+def _without_followers(side: _Side) -> Iterator[None]:
+    """Links stay open, but no script changes them. After a failure they go on; on a promoted node they end at once."""
+    names = [name for name in side.nodes if side.before.of(name).is_standby]
+    try:
+        side.site.follower(names, "stop")
+        yield
+    except BaseException:
+        side.site.follower(names, "start")
+        raise
+
+
+def _swap(new: _Side, old: _Side, primary: str) -> float | None:
+    """Returns the seconds in which neither site took writes, if this run has stopped them."""
+    if new.primary:
+        _refuse_writes(old)
+        _take_writes(new, primary)
+        return None
+    successor, began = new.fleet.links[primary], None
+    if old.primary:
+        source = old.fleet.links[old.primary]
+        unchanged = f"{old.name} still takes the writes; see `redis-topologies status --stack {new.name}`"
+        _catch_up(successor, source, CATCH_UP_SECONDS, unchanged)
+        old.site.forget(old.nodes, "forced")
+        began = time.monotonic()
+        with _paused(source):
+            _catch_up(successor, source, PAUSED_SECONDS, unchanged)
+            _refuse_writes(old)
+    else:
+        _refuse_writes(old)
+    for name in old.nodes:  # only these offsets are final: a pause can expire
+        if name == old.primary or not old.primary:
+            remedy = f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`"
+            _catch_up(successor, old.fleet.links[name], CATCH_UP_SECONDS, f"{remedy}, if need be with --force")
+    _take_writes(new, primary)
+    return began and time.monotonic() - began
+
+
+@contextmanager
+def _paused(primary: Link) -> Iterator[None]:
+    try:
+        primary.ask("CLIENT", "PAUSE", int(CATCH_UP_SECONDS * 1000), "WRITE")
+        yield
+    finally:
+        try:
+            primary.ask("CLIENT", "UNPAUSE")
+        except ToolkitError as error:
+            log.warning("the pause will end by itself: %s", error)
+
+
+def _replication(link: Link) -> Replication:
+    return server_info(text(link.ask("INFO", "server", "replication"))).replication
+
+
+def _catch_up(follower: Link, source: Link, seconds: float, remedy: str) -> None:
+    """Wait until `follower` has all that `source` has at this moment. Raises CheckFailed."""
+    goal = _replication(source)
+
+    def missing() -> str | None:
+        found = _replication(follower)
+        if found.replication_id != goal.replication_id:
+            return "it has another replication history"
+        return f"it is {goal.offset - found.offset:,} bytes behind" if found.offset < goal.offset else None
+
+    wait_until(f"{follower.node.name} to catch up", missing, seconds, POLL_SECONDS, remedy=remedy)
+
+
+def _refuse_writes(old: _Side) -> None:
+    access = old.site.access
+    send(old.fleet, access, stop_watching(old.before, access.inventory))
+    send(old.fleet, access, [into_standby(node) for node in old.before.nodes if node.info and not node.is_standby])
+    after = old.look()
+    if others := [name for name in old.nodes if not after.of(name).is_standby]:
+        raise CheckFailed(f"{', '.join(others)} of stack {old.name} may still take writes; run the same command again")
+
+
+def _take_writes(new: _Side, primary: str) -> None:
+    access, inventory, fleet = new.site.access, new.site.inventory, new.fleet
+    ready = [node for node in new.before.nodes if node.is_standby and not node.loading]  # convergence fetches the others
+    waiting = {node.name: node.replication for node in ready if node.replication}
+    own = waiting.pop(primary, None)
+    current = [name for name, link in waiting.items() if own and link.replication_id == own.replication_id]
+    if own:
+        send(fleet, access, [out_of_standby(inventory, primary, primary, is_current=True)])
+    send(fleet, access, [out_of_standby(inventory, name, primary, name in current) for name in waiting])
+    if not inventory.sentinel:
+        return
+    goal = _replication(fleet.links[primary])
+
+    def replaying() -> str:
+        """The backlog has messages of the other site's sentinels, which those of this site must not hear."""
+        links = {name: _replication(fleet.links[name]) for name in current}
+        done = {name for name, link in links.items() if link.sync_in_progress or (link.link_up and link.offset >= goal.offset)}
+        return ", ".join(links.keys() - done)
+
+    wait_until(f"the replicas to follow {primary}", replaying, CONFIRM_SECONDS, POLL_SECONDS, remedy="run the same command again")
+    send(fleet, access, decide_sentinels(new.before, inventory, primary).actions)

@@ -1,0 +1,66 @@
+"""What a data node has recorded about the other site, and which node of a standby has the best copy. Pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from topologies.health.observation import NodeState, Observation
+
+ACCEPT = (
+    "to go on with the standby's data: redis-topologies promote --stack {stack} --force; "
+    "to give it up: redis-topologies up --stack {stack} --set change.accept_loss=true"
+)
+REFUSALS = {
+    "smaller": ("the other site came back with much less data", ACCEPT),
+    "newer": ("the other site has a newer engine", "set the same engine.version, then redis-topologies up --stack {stack}"),
+    "unsaved": ("its own data cannot be kept aside", "free some disk space; see redis-topologies logs --stack {stack}"),
+}
+"""Reason and remedy, by the decisions of topologies/node/standby.sh that only a person can end."""
+
+
+@dataclass(frozen=True)
+class Record:
+    """`history` and `position` are the last replication id and offset. Times are Unix times of the node, 0 for never."""
+
+    other_site: str = ""
+    link_digest: str = ""
+    was_forced: bool = False
+    decision: str = ""
+    has_refused_data: bool = False
+    history: str = ""
+    position: int = 0
+    synced_at: int = 0
+    heard_at: int = 0
+
+
+def parse_record(text: str) -> Record:
+    """Read lines of the form FILE:CONTENT."""
+    files = dict(line.split(":", 1) for line in text.splitlines())
+    name, _, digest = files.get("other", "").partition(" ")
+    if len(state := files.get("state", "").split()) != 6:  # missing, or cut short by a power loss
+        return Record(name, digest, "forced" in files)
+    decision, judged, history, *numbers = state
+    return Record(name, digest, "forced" in files, decision, judged == "smaller", history, *map(int, numbers))
+
+
+def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:
+    """The node to promote without the other site; None when none has a whole copy.
+
+    Offsets compare only within one history. That of a node which has refused smaller data counts, else the most recent one.
+    """
+    nodes = [node for node in observation.nodes if node.name in records and node.is_standby and not node.loading]
+    nodes = [node for node in nodes if node.keys or (records[node.name].synced_at and not node.is_stale)]
+    if not nodes:
+        return None
+
+    def place(node: NodeState) -> tuple[str, int]:
+        record, link = records[node.name], node.replication
+        return (link.replication_id, link.offset) if link and not link.has_never_synced else (record.history, record.position)
+
+    newest = max(nodes, key=lambda node: (records[node.name].has_refused_data, records[node.name].synced_at))
+    peers = [node for node in nodes if place(node)[0] == place(newest)[0]]
+    # After a restart, a node without an append-only file has less than it recorded.
+    return max(peers, key=lambda node: (_has_all(node), place(node)[1], not node.is_stale, node.name == preferred)).name
+
+
+def _has_all(node: NodeState) -> bool:
+    return not node.is_stale or (node.info is not None and node.info.persistence.aof_enabled)

@@ -1,0 +1,66 @@
+"""The commands that make nodes part of a standby, or of the site that takes writes. Pure, except for `send`."""
+
+from collections.abc import Iterable
+
+from topologies.converge.actions import Action, Decision, PasswordOf, Wait, Word, act, decision
+from topologies.converge.replication import holds_data
+from topologies.errors import CheckFailed
+from topologies.health.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
+from topologies.plan.config_files import trusted_certificates
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access, Inventory
+from topologies.switchover import BARRED, ORDINARY
+
+MARK = ("CONFIG", "SET", "replica-announced", "no", PRIORITY, BARRED)
+"""What tells the nodes of a standby from other replicas."""
+SAVE_ROLE = ("CONFIG", "REWRITE")
+
+
+def is_or_becomes_standby(observation: Observation, inventory: Inventory) -> bool:
+    """Whether convergence must promote nobody."""
+    is_blank = all(node.is_unplaced and not holds_data(node) for node in observation.nodes if node.info)
+    return observation.is_standby or (is_blank and inventory.declared.standby_of is not None)
+
+
+def decide_standby(observation: Observation, inventory: Inventory) -> Decision | None:
+    """The next steps of convergence; None for a stack that has no standby node, and gets none."""
+    if inventory.topology == "cluster":
+        return None
+    if is_or_becomes_standby(observation, inventory):
+        absent = [node for node in observation.nodes if not node.reachable or node.loading]
+        waits = [Wait("nodes", f"{node.name} to answer: {node.problem or 'it is loading its data'}") for node in absent]
+        return decision(waits=waits)
+    return decision() if any(node.is_standby for node in observation.nodes) else None
+
+
+def stop_watching(observation: Observation, inventory: Inventory) -> list[Action]:
+    """Sentinels of a standby watch nothing. They would promote a node, and meet the other site's through replicated messages."""
+    command = ("SENTINEL", "REMOVE", inventory.declared.sentinel.service)
+    return [Action(node.name, (command,), None) for node in observation.nodes if node.sentinel and node.sentinel.watched]
+
+
+def into_standby(node: NodeState) -> Action:
+    """A replica keeps its link for now: the other site may still need the last writes from it."""
+    demotion = (("REPLICAOF", *PLACEHOLDER),) if node.is_primary else ()
+    return Action(node.name, (MARK, *demotion, SAVE_ROLE), None)
+
+
+def out_of_standby(inventory: Inventory, name: str, primary: str, is_current: bool) -> Action:
+    """Sentinels may promote a node that `is_current` at once; convergence allows that for others when they are in sync."""
+    settings: dict[str, Word] = {
+        "replica-announced": "yes",
+        "replica-announce-ip": inventory.node(name).address,
+        PRIORITY: ORDINARY if is_current or not inventory.sentinel else BARRED,
+        "tls-ca-cert-file": trusted_certificates("data"),
+        "masteruser": "replication",
+        "masterauth": PasswordOf("replication"),
+    }
+    followed = ("NO", "ONE") if name == primary else (inventory.node(primary).address, inventory.node(primary).port)
+    words = (word for pair in settings.items() for word in pair)
+    return Action(name, (("CONFIG", "SET", *words), ("REPLICAOF", *followed), SAVE_ROLE), None)
+
+
+def send(fleet: Fleet, access: Access, actions: Iterable[Action]) -> None:
+    """Raises CheckFailed unless every command succeeds."""
+    if refusals := act(fleet, actions, access.credentials):
+        raise CheckFailed(f"in stack {access.inventory.stack}, {'; '.join(refusals)}; run the same command again")
