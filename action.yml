@@ -13,8 +13,8 @@ inputs:
     default: ""
   fault:
     description: >-
-      What happens while the script runs: crash-primary, crash-replica, hang-primary, isolate-primary, restart-primary,
-      switchover, reshard or slow-link.
+      What happens while the script runs: crash-primary, crash-process, crash-replica, hang-primary, isolate-primary,
+      restart-primary, switchover, reshard or slow-link.
     default: ""
   after:
     description: Seconds until the fault. By default it comes once the script uses Redis, within 5 seconds.

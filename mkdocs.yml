@@ -84,6 +84,7 @@ nav:
           - decisions/README.md
           - decisions/provisioning.md
           - decisions/who-may-be-primary.md
+          - decisions/failover-on-crash.md
           - decisions/switchover.md
           - decisions/standby.md
           - decisions/rolling-replacement.md

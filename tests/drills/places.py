@@ -22,7 +22,7 @@ PLACES = {
         CLUSTER,
         (
             "crash-primary", "crash-replica", "hang-primary", "deaf-primary", "mute-primary", "isolate-primary", "lose-majority",
-            "reboot-all", "replace-primary", "reshard", "switchover", "power-loss",
+            "reboot-all", "replace-primary", "reshard", "switchover", "power-loss", "crash-process",
         ),
     ),
     "sentinel": Place(

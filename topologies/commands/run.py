@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 FAULTS: dict[str, Callable[["Sandbox"], str]] = {
     "crash-primary": lambda stack: stack.crash("primary"),
+    "crash-process": lambda stack: stack.crash_process("primary"),
     "crash-replica": lambda stack: stack.crash("replica"),
     "hang-primary": lambda stack: stack.hang("primary"),
     "isolate-primary": lambda stack: stack.isolate("primary"),

@@ -7,7 +7,7 @@ from typing import Annotated, Any, Literal
 import yaml
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from topologies.drills.judge.objectives import backup_objectives
+from topologies.drills.judge.objectives import backup_objectives, policy_of
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.plural import plural
@@ -22,7 +22,7 @@ CATALOGUE = Path(__file__).with_name("catalogue")
 Action = Literal[
     "kill", "kill-held", "hang", "stop", "partition", "loss", "slow-link", "flapping", "slow-consumer", "switchover", "reshard",
     "remove", "rolling-restart", "power-loss", "fill-disk", "lose-data", "corrupt-backup", "flush", "rotate-passwords",
-    "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host", "kill-endpoint", "lose-site",
+    "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host", "kill-endpoint", "lose-site", "kill-process",
 ]  # fmt: skip
 """`topologies.drills.faults.create` has a fault for each."""
 Seconds = Annotated[float, Field(ge=0, le=600)]
@@ -136,6 +136,8 @@ class Drill(_Model):
             return f"{self.name} needs {plural(needed, 'replica')}, and {stack} has {inventory.replicas}"
         if self.changes_other_stack and not can_be_site(inventory.declared):
             return f"{self.name} needs a standby at a second site, and {stack} has none"
+        if self.fault.do == "kill-process" and policy_of(inventory).failover("restart") is None:
+            return f"{self.name} needs replication.failover_on_crash, which brings no writes back on {stack}; run crash-restart"
         return self._missing_feature(inventory)
 
     def _missing_feature(self, inventory: Inventory) -> str | None:

@@ -50,7 +50,7 @@ LASTS_UNTIL_HEALED = frozenset({"crash", "hang", "partition", "split", "power-lo
 """Kinds of faults after which writes come back only with the heal, unless a replica takes over."""
 WHOLE_HOSTS = ("host", "zone")
 """Targets (`fault.target`) that are machines."""
-ENDS_SERVERS = frozenset({"kill", "lose-host", "kill-held", "stop", "remove", "rolling-restart"})
+ENDS_SERVERS = frozenset({"kill", "kill-process", "lose-host", "kill-held", "stop", "remove", "rolling-restart"})
 """What a drill does (`fault.do`) after which a server has only what is in its files."""
 
 

@@ -8,11 +8,11 @@ server_binary() { command -v redis-server || command -v valkey-server || die "th
 
 client_binary() { command -v redis-cli || command -v valkey-cli || die "the image has neither redis-cli nor valkey-cli"; }
 
-# send HOST PORT OPTION…: two seconds at most. Not with the client's own -t: redis-cli 7.0 does not know it.
+# send HOST PORT OPTION…: `reply_seconds` at most, by default 2. Not with the client's own -t: redis-cli 7.0 does not know it.
 send() {
     host=$1 port=$2
     shift 2
-    REDISCLI_AUTH=$password VALKEYCLI_AUTH=$password timeout 2 "$client" --no-auth-warning --user "$user" -h "$host" -p "$port" "$@" 2>/dev/null
+    REDISCLI_AUTH=$password VALKEYCLI_AUTH=$password timeout "${reply_seconds:-2}" "$client" --no-auth-warning --user "$user" -h "$host" -p "$port" "$@" 2>/dev/null
 }
 
 # ask USER HOST PORT COMMAND…: one command, answer on standard output, empty when nobody answers. PORT is the one for plaintext.

@@ -7,7 +7,11 @@ shared=${config%/*}/$KIND
 . "${0%/*}/common.sh"
 answer=$(ask monitor 127.0.0.1 "$PORT" PING)
 case $answer in
-    PONG | LOADING* | MASTERDOWN*) exit 0 ;;
+    PONG | LOADING* | MASTERDOWN*)
+        # For a node that was started without `failover_on_crash`, or by an earlier release: only this script is read anew.
+        [ ! -s "${0%/*}/last_offset.sh" ] || { . "${0%/*}/last_offset.sh" && umask 077 && start_recording_offsets; }
+        exit 0
+        ;;
 esac
 echo "no answer to PING: ${answer:-nothing}"
 exit 1

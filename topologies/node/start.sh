@@ -1,5 +1,5 @@
 #!/bin/sh
-# Start one server: settle its role, run it as a child, hand over before it stops.
+# Start one server: settle its role, run it as a child, hand over before it stops or after it has crashed.
 # usage: start.sh NODE_DIRECTORY [tls] (holds node.env; what all nodes of a kind share stands beside it; read-only)
 set -u
 config=$1 TLS=${2:-}
@@ -26,13 +26,18 @@ else
     . "$scripts/handover.sh"
     . "$scripts/password_login.sh"
     . "$scripts/modules.sh"
+    . "$scripts/last_offset.sh"
+    . "$scripts/crash.sh"
     set_aside_unused_files
-    cut_zero_tail
     repair_cluster_state
+    fail_over_after_crash
+    cut_zero_tail
     prune_kept_files
     pin_at_start || say "cannot link the data files into $PINNED: a full sync would replace them without keeping a copy"
     settle_role
     write_identity
+    rm -f "$LAST_OFFSET"
+    start_recording_offsets
     # shellcheck disable=SC2046 # one argument for each word
     set -- "$(server_binary)" "$DATA/server.conf" $(module_arguments)
 fi
@@ -85,9 +90,11 @@ done
 if [ -n "$stopping" ]; then
     say "stopped with status $status"
     [ -z "$reviewed" ] || [ "$status" -ne 0 ] || pin_at_stop
-    [ "$KIND" = sentinel ] || { linger; set_aside_unused_files; }
-elif [ "$KIND" != sentinel ] && [ "$status" -eq 1 ]; then # how a server ends that cannot load its data
-    set_aside_damaged_files
+    [ "$KIND" = sentinel ] || { rm -f "$LAST_OFFSET"; linger; set_aside_unused_files; }
+elif [ "$KIND" != sentinel ]; then
+    stopping=yes # there is no server left to hand over
+    fail_over_after_crash
+    [ "$status" -ne 1 ] || set_aside_damaged_files # how a server ends that cannot load its data
 fi
 # Its data lives on in the nodes that stayed, and must not come back when the stack grows again.
 [ -z "$left" ] || { rm -rf "${DATA:?}"/* && say "left the stack; the volume is empty"; }

@@ -12,7 +12,7 @@ from topologies.plan.nodes import Kind, Plan, PlannedNode, tls_port_offset
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
 from topologies.security.acl_rules import data_node_rules, sentinel_rules
 from topologies.security.password_generations import password_hash
-from topologies.spec.default_objectives import failover_bound_seconds
+from topologies.spec.default_objectives import failover_bound_seconds, policy_of
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import BUS_PORT
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
@@ -134,6 +134,7 @@ def _node_env(plan: Plan, node: PlannedNode) -> str:
         "QUORUM": spec.sentinel.quorum,
         "RESTART": spec.restart_policy,
         "FAILOVER_BOUND_SECONDS": failover_bound_seconds(spec),
+        "FAILOVER_ON_CRASH": "yes" if node.kind == "data" and policy_of(spec).fails_over_at_once else "no",
     }
     return "".join(f"{name}='{value}'\n" for name, value in values.items())
 

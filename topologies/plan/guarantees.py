@@ -37,7 +37,7 @@ def guarantees(spec: Spec) -> Guarantees:
 
 
 def _server_killed(policy: FailurePolicy) -> str:
-    if policy.aof:
+    if policy.aof and not policy.fails_over_at_once:
         kept = "nothing is lost"
         if policy.fsync == "everysec":
             kept += f" (on a slow disk up to {EVERYSEC:g} s of writes)"

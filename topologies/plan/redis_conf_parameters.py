@@ -3,6 +3,7 @@
 from topologies.byte_sizes import MIB
 from topologies.plan.memory import PUBSUB_BUFFER, client_buffers, client_limits
 from topologies.plan.nodes import Kind
+from topologies.spec.default_objectives import policy_of
 from topologies.spec.fields.backup import AOF_TIMESTAMPS
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
@@ -50,6 +51,8 @@ def data_node_parameters(spec: Spec) -> dict[str, str]:
         }
     if spec.network.announce:
         values |= {"cluster-announce-hostname": spec.network.announce, "cluster-preferred-endpoint-type": "hostname"}
+    if policy_of(spec).fails_over_at_once:
+        values["crash-memcheck-enabled"] = "no"  # else a server tests all its memory between a segfault and its exit
     if spec.backup.point_in_time:
         values[AOF_TIMESTAMPS] = "yes"
     return values | {name: parameter_text(value) for name, value in spec.parameters.items()}

@@ -305,6 +305,9 @@ class ReplicationArgs(TypedDict, total=False):
     diskless_sync_delay_seconds: int | str
     """how long a full resync waits for more replicas. The server's own default of 5 s can stop writes for seconds in a
     rolling replacement"""
+    failover_on_crash: bool
+    """under Sentinel and in a cluster, a replica in sync takes over at once when a primary's process dies. It has no effect
+    with `persistence.aof.fsync` `always` or `no`, where a restart loses nothing"""
 
 
 class RestoreFromArgs(TypedDict, total=False):

@@ -36,6 +36,7 @@ def policy_of(spec: Spec) -> FailurePolicy:
         writes=spec.objectives.writes or "plain",
         backup_age=spec.backup.objectives.rpo_seconds,
         backup_return=spec.backup.objectives.rto_seconds,
+        failover_on_crash=replication.failover_on_crash,
     )
 
 
@@ -63,7 +64,7 @@ def default_objectives(policy: FailurePolicy) -> Objectives:
 
     unavailable: dict[FaultKind, Limit] = {
         "crash": failover("crash"), "hang": failover("hang"), "partition": failover("partition"), "split": failover("split"),
-        "power-loss": failover("power-loss"), "restart": "any",
+        "power-loss": failover("power-loss"), "restart": failover("restart"),
         "stop": (0.5 if cluster else 2.5) if policy.takes_over("stop") else "any",
         "switchover": (0.25 if cluster else 2.0) if policy.replicas and policy.writes_without(1) else "any",
         "replica": OTHERS_SECONDS if policy.replicas and policy.lag is None and policy.writes_without(1) else "any",

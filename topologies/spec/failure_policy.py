@@ -37,11 +37,17 @@ class FailurePolicy:
     writes: Writes = "plain"
     backup_age: float | None = None
     backup_return: float | None = None
+    failover_on_crash: bool = False
 
     @property
     def fails_over(self) -> bool:
         """Whether a replica replaces a failed primary automatically."""
         return self.timing.topology in ("sentinel", "cluster") and self.replicas > 0
+
+    @property
+    def fails_over_at_once(self) -> bool:
+        """Whether a crashed server is replaced without a timeout. Not where its own files promise more than a replica has."""
+        return self.failover_on_crash and self.fails_over and self.lost_when_killed != 0
 
     def writes_without(self, away: int) -> bool:
         """Whether a shard acknowledges writes while so many of its nodes are away and one of the others is primary."""
@@ -58,6 +64,8 @@ class FailurePolicy:
 
     def failover(self, kind: FaultKind) -> Bound | None:
         """The formula for that fault, or None where writes do not resume automatically."""
+        if kind == "restart" and self.fails_over_at_once:
+            kind = "crash"  # at worst the container returns too late, and the ordinary failover happens
         return failover_bound(self.timing, kind) if self.takes_over(kind) else None
 
     @property

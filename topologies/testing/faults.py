@@ -17,6 +17,7 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.network import Partition, SlowLink
 from topologies.drills.faults.planned_change import Reshard
 from topologies.drills.faults.process import Hang, KillAndKeepDown
+from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.endpoint.probe import endpoint_problems
@@ -78,6 +79,12 @@ class ActiveFaults:
 
     def crash(self, targets: Targets) -> str:
         return self._take_away(KillAndKeepDown(self._containers, targets))
+
+    def crash_process(self, targets: Targets) -> str:
+        if self._access.inventory.declared.restart_policy == "never":
+            return self.crash(targets)
+        self._has_lost_primary |= any(node.name in self._serving.primaries.values() for node in targets)
+        return self._inject(CrashProcess(self._containers, targets, self._access))
 
     def hang(self, targets: Targets) -> str:
         return self._take_away(Hang(self._containers, targets))

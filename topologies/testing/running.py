@@ -89,6 +89,10 @@ class Sandbox:
         """Kill a node with SIGKILL, and keep it down."""
         return self._faults.crash(self._faults.choose(target, key))
 
+    def crash_process(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
+        """Kill only the server, as the OOM killer does. The node restarts by itself, and a failover needs no timeout."""
+        return self._faults.crash_process(self._faults.choose(target, key))
+
     def hang(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
         """Freeze a server: its connections stay open, and nothing is answered."""
         return self._faults.hang(self._faults.choose(target, key))

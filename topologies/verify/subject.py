@@ -20,7 +20,7 @@ from topologies.verify.container_shell import ContainerShell
 LABEL = "redis-topologies"
 SERVERS = ("redis-server", "valkey-server")
 SHORT_LIVED = ("redis-cli", "valkey-cli", "timeout")
-"""Clients of the start and health scripts. They read the password from their environment and end within a second."""
+"""Clients of the start and health scripts. They read the password from their environment and end within seconds."""
 
 _RECORD, _FIELD = "\x1e", "\x1f"
 _READ_PROCESSES = r"""

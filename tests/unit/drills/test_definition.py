@@ -32,7 +32,7 @@ FAILING_OVER = {"sentinel", "cluster"}
         REPLICATED), ("corrupt-backup", ALL), ("point-in-time", ALL), ("crash-takeover", {"replication"}), ("hang-takeover",
         {"replication"}), ("isolate-takeover", {"replication"}), ("rotate-passwords", ALL),
         ("rotate-certificates", ALL), ("rotate-ca", ALL), ("enable-tls", ALL),
-        ("lose-host", REPLICATED), ("lose-zone", REPLICATED), ("lose-site", ALL - {"cluster"}),
+        ("lose-host", REPLICATED), ("lose-zone", REPLICATED), ("lose-site", ALL - {"cluster"}), ("crash-process", FAILING_OVER),
         ("reboot-host", FAILING_OVER), ("isolate-host", FAILING_OVER), ("slow-host", FAILING_OVER),
         ("reboot-all", FAILING_OVER), ("drain-host", FAILING_OVER), ("crash-endpoint", {"replication", "sentinel"}),
     ],

@@ -18,6 +18,7 @@ from topologies.drills.faults.network import FlappingLink, PacketLoss, Partition
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.planned_change import Reshard, Switchover
 from topologies.drills.faults.process import Hang, HangUntilRestart, Kill, KillAndKeepDown, Stop
+from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import RollingRestart
 from topologies.drills.faults.rotation import Rotate, RotateAuthority, RotateCertificates, RotatePasswords
 from topologies.drills.faults.site_loss import LoseSite
@@ -86,6 +87,7 @@ def _slow_consumer(scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
 
 FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     "kill": lambda scene, _plan, targets: Kill(scene.containers, targets),
+    "kill-process": lambda scene, _plan, targets: CrashProcess(scene.containers, targets, scene.access),
     "kill-endpoint": lambda scene, _plan, _targets: Kill(
         scene.containers, endpoints_as_nodes(scene.containers, [scene.access.inventory.helper_host])
     ),

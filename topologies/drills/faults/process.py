@@ -10,6 +10,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.hosts.node_containers import uptime_seconds
+from topologies.spec.default_objectives import failover_bound_seconds
 from topologies.stack.inventory import NodeEntry
 
 START_SECONDS = 30.0
@@ -105,6 +106,9 @@ class Kill(Fault):
             return "yes" if uptime >= RESTART_DELAY_SECONDS else None
 
         self.for_each_target(f"an uptime of {RESTART_DELAY_SECONDS} s", restarts_at_once, START_SECONDS)
+        self._note_starts()
+
+    def _note_starts(self) -> None:
         self._started = {node.name: self.containers.state(node)["StartedAt"] for node in self.targets}
 
     def inject(self) -> str:
@@ -118,7 +122,8 @@ class Kill(Fault):
                 return None
             return f"{node.name} ended" + (" and was started again" if state["Running"] else f" with {state['ExitCode']}")
 
-        return self.for_each_target("the end", ended)
+        # The container of a primary may stay until it has a successor (topologies/node/crash.sh).
+        return self.for_each_target("the end", ended, START_SECONDS + failover_bound_seconds(self.containers.inventory.declared))
 
     def heal(self) -> str:
         return ensure_all_running(self.containers, self.targets)

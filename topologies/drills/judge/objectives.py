@@ -42,6 +42,7 @@ def policy_of(inventory: Inventory, waits: bool = False) -> FailurePolicy:
         writes="wait-all" if waits else (declared.get("writes") if isinstance(declared, Mapping) else None) or "plain",
         backup_age=backups.rpo_seconds,
         backup_return=backups.rto_seconds,
+        failover_on_crash=replication.get("failover_on_crash", False),  # earlier releases deployed stacks without it
     )
 
 

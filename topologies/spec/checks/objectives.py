@@ -88,9 +88,9 @@ def _unavailable(path: str, limit: Limit, policy: FailurePolicy, kind: FaultKind
         yield refuse(path, limit, reason, "use any", "topology")
     elif (hit or kind in ("stop", "replica")) and not policy.writes_without(2 if kind == "split" else 1):
         yield _writes_wait(path, limit, policy, kind)
-    elif limit == "bound" and not hit:
+    elif limit == "bound" and policy.failover(kind) is None:
         yield refuse(path, limit, "but there is no formula for it", "write seconds, or any")
-    elif not isinstance(limit, str):
+    elif hit and not isinstance(limit, str):
         yield from _too_soon(path, limit, policy, kind)
 
 

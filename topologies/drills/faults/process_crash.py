@@ -1,0 +1,46 @@
+"""The crash of a server whose start script lives on, and has a replica promoted (topologies/node/crash.sh)."""
+
+from collections.abc import Sequence
+from typing import ClassVar
+
+from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.process import RESTART_DELAY_SECONDS, START_SECONDS, Kill
+from topologies.hosts.node_containers import uptime_seconds
+from topologies.plan.config_files import DATA
+from topologies.servers.elections import has_recent_election
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access, NodeEntry
+
+ROUNDING_SECONDS = 0.5
+"""Added to the node timeout, because the start script counts the time since an election in whole seconds."""
+
+
+def _forget_last_crash(containers: StackContainers, node: NodeEntry) -> None:
+    containers.run(node, f"rm -f {DATA}/last-crash")
+
+
+class CrashProcess(Kill):
+    """A single crash. It keeps its distance from earlier faults, so that neither Docker nor the node sees a crash loop."""
+
+    name: ClassVar[str] = "kill-process"
+
+    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
+        super().__init__(containers, targets)
+        self._access = access
+        self._node_timeout = access.inventory.cluster.node_timeout_ms / 1000 if access.inventory.cluster else 0.0
+
+    def prepare(self) -> None:
+        self.for_each_target("a quiet period", self._quiet_period, START_SECONDS + 4 * self._node_timeout)
+        self.containers.each(self.targets, lambda node: _forget_last_crash(self.containers, node))
+        self._note_starts()
+
+    def _quiet_period(self, node: NodeEntry) -> str | None:
+        container = self.containers.of(node).attrs
+        uptime = uptime_seconds(self.containers.engines.of(node), container["State"])
+        if container["RestartCount"] and uptime < max(RESTART_DELAY_SECONDS, 2 * self._node_timeout):
+            return None
+        return None if self._node_timeout and self._has_recent_election(node.shard) else "over"
+
+    def _has_recent_election(self, shard: int) -> bool:
+        with Fleet(self._access, [node for node in self._access.inventory.data_nodes if node.shard == shard]) as fleet:
+            return True in fleet.each(lambda link: has_recent_election(link, self._node_timeout + ROUNDING_SECONDS)).values()

@@ -1,0 +1,75 @@
+# The election after a crash in a cluster (crash.sh). CLUSTER FAILOVER FORCE needs the votes of most primaries.
+# A replica that loses does not ask again for four node timeouts, so it is asked only when it can win.
+ELECTION_MS=3000 # the request expires after 5 s, and a server that starts refuses writes for 2 s
+TURN_SECONDS=0.2 # a replica asks for votes within 0.1 s
+
+own_line=$(grep myself "$DATA/nodes.conf")
+own_id=${own_line%% *}
+
+# A cluster moves replicas between shards. Addresses that the stack does not have may belong to strangers.
+possible_successors() {
+    while read -r _ address flags followed _; do
+        [ "$followed" = "$own_id" ] || continue
+        case $flags in *nofailover*) continue ;; esac
+        case " $PEERS " in *" ${address%%:*} "*) echo "${address%%:*}" ;; esac
+    done < "$DATA/nodes.conf"
+}
+
+# For each primary with slots in the CLUSTER NODES on standard input: "ID votes", "ID silent", "ID failed" or "ID myself".
+voter_views() {
+    while read -r id address flags _ _ _ _ _ slots; do
+        [ -n "$slots" ] || continue
+        case ${flags%,nofailover},$id," $PEERS " in
+            master,"$own_id",*) echo "$id myself" ;;
+            master,"$id",*" ${address%%:*} "*)
+                if [ "$(ask admin "${address%%:*}" "$PORT" PING)" = PONG ]; then echo "$id votes"; else echo "$id silent"; fi &
+                ;;
+            *) echo "$id failed" ;;
+        esac
+    done
+    wait
+}
+
+# See topologies/servers/elections.py. An election that the successor won was before this node became primary.
+has_recent_election() {
+    node_timeout_ms=$(declared_value cluster-node-timeout)
+    [ "$node_timeout_ms" -ge 1000 ] || node_timeout_ms=1000
+    [ $((since_last_crash * 1000)) -gt $((2 * node_timeout_ms)) ] || return 0
+    [ $(((primary_seconds - 1) * 1000)) -lt $((4 * node_timeout_ms)) ] || return 1
+    case $(ask admin "$successor" "$PORT" CLUSTER INFO) in *auth-req_sent:*) ;; *cluster_state:*) return 1 ;; esac
+}
+
+find_voters() {
+    case $own_line in *\[*) obstacle="slots are being moved, which a replica may not know" && return 1 ;; esac
+    has_recent_election && obstacle="the shard's last election is too recent" && return 1
+    voters=$(ask admin "$successor" "$PORT" CLUSTER NODES | voter_views)
+    case $voters in *myself*) ;; *) obstacle="the ordinary failover has begun" && return 1 ;; esac
+    lead=0
+    for word in $voters; do
+        case $word in votes) lead=$((lead + 1)) ;; silent | failed | myself) lead=$((lead - 1)) ;; esac
+    done
+    obstacle="no majority of the primaries answers"
+    [ "$lead" -gt 0 ]
+}
+
+# Shards that ask in the same epoch split the votes. So primaries that crash together take turns, in the order of their ids.
+await_turn() {
+    case $voters in *silent*) ;; *) return 0 ;; esac
+    for word in $(printf '%s\n' "$voters" | sort); do
+        case $word in silent | myself) sleep "$TURN_SECONDS" ;; esac
+        [ "$word" != myself ] || break
+    done
+    chosen=$successor
+    briefly find_successor && obstacle="its replicas changed meanwhile" && [ "$successor" = "$chosen" ]
+}
+
+elect_successor() {
+    await_turn || return
+    ask admin "$successor" "$PORT" CLUSTER FAILOVER FORCE >/dev/null
+    latest_ms=$(($(now_ms) + ELECTION_MS))
+    # shellcheck disable=SC2034 # crash.sh reads it
+    obstacle="$successor was not elected"
+    until sleep 0.05 && is_primary "$successor"; do
+        [ "$(now_ms)" -lt "$latest_ms" ] || return
+    done
+}

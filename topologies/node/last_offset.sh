@@ -1,0 +1,44 @@
+# Records how far the server has got. After its crash, only that tells a replica in sync from one that lags (crash.sh).
+LAST_OFFSET=$DATA/last-offset # "REPLICATION_ID OFFSET SECONDS", the last being for how long it has been primary with that id
+SAMPLE_SECONDS=0.25
+SAMPLES_PER_LOGIN=40 # a process for each sample would cost too much CPU time, and passwords and certificates change
+
+sample_replication() {
+    # shellcheck disable=SC2034 # `send` reads it
+    reply_seconds=60
+    while sleep "$SAMPLE_SECONDS"; do
+        ask monitor 127.0.0.1 "$PORT" -r "$SAMPLES_PER_LOGIN" -i "$SAMPLE_SECONDS" INFO replication
+    done
+}
+
+# Overwrites the first line in place: a kill cannot leave the file empty, and a full disk does not matter.
+record_samples() {
+    separators=$(printf ':\r') term=''
+    while IFS=$separators read -r name value _; do
+        case $name in
+            role) role=$value ;;
+            master_replid) history=$value ;;
+            master_repl_offset)
+                IFS=. read -r now _ < /proc/uptime
+                [ "$term" = "$role $history" ] || term="$role $history" since=$now
+                [ "$role" != master ] || echo "$history $value $((now - since))" 1<> "$LAST_OFFSET"
+                ;;
+        esac
+    done
+}
+
+forget_offset() { true > "$LAST_OFFSET"; }
+
+# Runs until the container ends. The file exists from then on, so a second call does nothing.
+start_recording_offsets() {
+    [ "${FAILOVER_ON_CRASH:-}" = yes ] && [ ! -e "$LAST_OFFSET" ] && forget_offset || return 0
+    (sample_replication | record_samples) < /dev/null > /dev/null 2>&1 &
+}
+
+# False when the append-only file was written two seconds or more after the last record.
+is_offset_current() {
+    recorded_at=$(date -r "$LAST_OFFSET" +%s) || return
+    for log in "$DATA"/appendonlydir/*.incr.aof; do
+        [ ! -e "$log" ] || [ "$(date -r "$log" +%s)" -le $((recorded_at + 1)) ] || return
+    done
+}
