@@ -4,6 +4,7 @@ A script defines a function with typer's annotations and ends with `run(function
 error that the user can solve gives one message without a traceback, and an exit code of `topologies/errors.py`.
 """
 
+import gc
 import logging
 import os
 import signal
@@ -112,6 +113,7 @@ def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
             signal.signal(number, _interrupt)
     code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name)
     log.info("exit code %d", code)
+    gc.freeze()  # else Python visits every imported object before it exits, which adds a quarter to the time of the imports
     raise SystemExit(code)
 
 
