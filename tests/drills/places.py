@@ -22,7 +22,7 @@ PLACES = {
         CLUSTER,
         (
             "crash-primary", "crash-replica", "hang-primary", "deaf-primary", "mute-primary", "isolate-primary", "lose-majority",
-            "reboot-all", "replace-primary", "reshard", "switchover", "power-loss",
+            "reboot-all", "replace-primary", "reshard", "switchover", "power-loss", "crash-process",
         ),
     ),
     "sentinel": Place(
@@ -33,7 +33,6 @@ PLACES = {
         {"topology": "replication"}, ("crash-takeover", "hang-takeover", "isolate-takeover", "replace-node", "enable-tls")
     ),
     "standalone": Place({"topology": "standalone"}, ("slow-link", "lossy-link", "slow-consumer", "fill-disk")),
-    "crash": Place({"topology": "cluster", "replication": {"failover_on_crash": True}}, ("crash-process",)),
     "endpoint": Place({**SENTINEL, "endpoint": {}}, ("crash-endpoint",)),
     "tls": Place({"topology": "replication", "tls": "required"}, ("rotate-passwords", "rotate-certificates", "rotate-ca")),
     "backups": Place({**CLUSTER, "backup": BACKUP}, ("lose-everything", "point-in-time", "lose-one-shard", "corrupt-backup")),

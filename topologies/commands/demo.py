@@ -25,7 +25,7 @@ def main(
     console.print(f"starting a {topology} in Docker")
     with sandbox(topology) as stack:
         console.print(f"{stack.name} is ready: {len(stack.access.inventory.nodes)} nodes")
-        request = DrillRequest(find("crash-primary"), report, seed=new_seed(), check_roles=False)
+        request = DrillRequest(find("crash-process"), report, seed=new_seed(), check_roles=False)
         journal = run_unlocked(stack.access, request, console.print)
     if as_json:
         print_json(summary_of(journal, report))

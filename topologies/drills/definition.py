@@ -137,7 +137,7 @@ class Drill(_Model):
         if self.changes_other_stack and not can_be_site(inventory.declared):
             return f"{self.name} needs a standby at a second site, and {stack} has none"
         if self.fault.do == "kill-process" and policy_of(inventory).failover("restart") is None:
-            return f"{self.name} needs replication.failover_on_crash, which is off or has no effect on {stack}; run crash-restart"
+            return f"{self.name} needs replication.failover_on_crash, which brings no writes back on {stack}; run crash-restart"
         return self._missing_feature(inventory)
 
     def _missing_feature(self, inventory: Inventory) -> str | None:

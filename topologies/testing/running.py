@@ -90,7 +90,7 @@ class Sandbox:
         return self._faults.crash(self._faults.choose(target, key))
 
     def crash_process(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
-        """Kill only the server, as the OOM killer does. The node restarts by itself; see `replication.failover_on_crash`."""
+        """Kill only the server, as the OOM killer does. The node restarts by itself, and a failover needs no timeout."""
         return self._faults.crash_process(self._faults.choose(target, key))
 
     def hang(self, target: str = "primary", *, key: str | bytes | None = None) -> str:

@@ -17,7 +17,6 @@ from topologies.converge.converge import converge
 from topologies.switchover import switchover
 from topologies.testing import sandbox
 
-TURNED_ON = {"failover_on_crash": True}
 SLOW_LOADING = "key-load-delay 10000\nloading-process-events-interval-bytes 1024"
 both = pytest.mark.parametrize("topology", ["sentinel", "cluster"])
 
@@ -29,7 +28,6 @@ def create(tmp_path, pytestconfig):
 
         def create(topology: str, **fields) -> Crashes:
             spec = {"topology": topology, "memory": {"maxmemory": "64mb"}, **fields}
-            spec["replication"] = {**TURNED_ON, **fields.get("replication", {})}
             crashes = Crashes(held.enter_context(running_stack("crash", spec, tmp_path, pytestconfig)))
             held.callback(lambda: print(crashes.logs()))
             return held.enter_context(crashes.under_load())
@@ -179,7 +177,7 @@ def test_a_running_node_follows_the_setting(create):
 
 @pytest.mark.parametrize("topology", ["standalone", "sentinel", "cluster"])
 def test_a_sandbox_has_the_fault(topology):
-    with sandbox(topology, replication=TURNED_ON) as stack:
+    with sandbox(topology) as stack:
         first = stack.primary()
         stack.crash_process()
         stack.wait_until_healthy()

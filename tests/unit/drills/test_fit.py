@@ -13,7 +13,6 @@ from topologies.stack.inventory import Access, Credentials
 DRILLS = catalogue()
 NEEDS = {
     "needs an endpoint": ("crash-endpoint",),
-    "needs replication.failover_on_crash": ("crash-process",),
     "needs TLS": ("rotate-certificates", "rotate-ca"),
     "needs an archive": ("point-in-time",),
     "set rpo_seconds and rto_seconds": ("lose-everything", "lose-one-shard", "corrupt-backup"),

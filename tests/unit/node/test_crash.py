@@ -151,6 +151,6 @@ def test_a_replica_of_a_cluster_is_asked_only_when_it_can_win(shell, setting, ch
     ],
 )  # fmt: skip
 def test_files_that_lose_nothing_win_over_a_fast_failover(fields, is_on):
-    spec = Spec.model_validate({"topology": "sentinel", "replication": {"failover_on_crash": True}, **fields})
+    spec = Spec.model_validate({"topology": "sentinel", **fields})
     assert policy_of(spec).fails_over_at_once == is_on
     assert objectives_of(spec).unavailable["restart"] == ("bound" if is_on else "any")

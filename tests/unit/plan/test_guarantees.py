@@ -19,8 +19,7 @@ def promised(topology: str, **fields: Any) -> Guarantees:
         ("standalone", "rdb", "lost is everything since the last save point"),
         ("standalone", "none", "everything is lost"),
         ("replication", "rdb", "the primary stays down, its replicas keep what they received; switching over is up to you"),
-        ("cluster", "aof", "if it comes back nothing is lost (on a slow disk up to 2 s of writes), else what the primary "
-         "had not yet sent to the replica that takes over (milliseconds)"),
+        ("cluster", "aof", "lost is what the primary had not yet sent to the replica that takes over (milliseconds)"),
         ("cluster", "none", "lost is what the primary had not yet sent to the replica that takes over (milliseconds)"),
     ],
 )  # fmt: skip

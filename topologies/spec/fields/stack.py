@@ -151,7 +151,7 @@ class ReplicationSpec(_Model):
         "seconds in a rolling replacement",
     )
     failover_on_crash: bool = Field(
-        False,
+        True,
         description="under Sentinel and in a cluster, a replica in sync takes over at once when a primary's process dies. It has "
         "no effect with `persistence.aof.fsync` `always` or `no`, where a restart loses nothing",
     )
