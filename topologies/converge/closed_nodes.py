@@ -1,7 +1,7 @@
 """Closes nodes for a restore and opens them again; see topologies/servers/closed_for_restore.py.
 
-Whatever is interrupted, nobody is locked out unnoticed, and no data counts as given up that applications could still change: a
-running server is marked before its next start is closed, and opened after that.
+A running server is closed before its next start is, and opened after it. An interruption therefore never locks applications out
+unnoticed, and never marks data as given up while applications can still change it.
 """
 
 import contextlib
@@ -71,10 +71,10 @@ def close_nodes(
     backup: str,
     last_look: Callable[[], None] = lambda: None,
 ) -> None:
-    """Lock applications out of running nodes, and out of their next start, until `backup` is restored.
+    """Lock applications out of running nodes until `backup` is restored, across restarts too.
 
-    Then the data of `nodes` counts as given up. `last_look`, which raises when it may not be, is called after applications were
-    locked out. If it raises, a node cannot be closed, or this is interrupted, nodes that were open are opened again.
+    The data of `nodes` then counts as given up. `last_look` runs once applications are locked out, and may raise to prevent that.
+    On any error or interruption, the nodes that were open are reopened.
     """
     observation = observe(access)
     states = {node.name: observation.of(node.name) for node in nodes}
@@ -110,9 +110,9 @@ def open_next_starts(containers: Containers, nodes: Collection[NodeEntry]) -> No
 
 
 def mark_running_nodes(access: Access, nodes: Collection[NodeEntry], backup: str | None) -> None:
-    """Lock applications out until `backup` is restored, or let them in (None): at once, but not for the next start of a node.
+    """Close running nodes until `backup` is restored, or open them if it is None.
 
-    Only for a moment: `close_nodes` and `open_nodes` do both.
+    The change does not survive a restart. `close_nodes` and `open_nodes` persist it.
     """
     with prepared_mark(access, nodes, backup) as mark:
         mark()
@@ -120,9 +120,9 @@ def mark_running_nodes(access: Access, nodes: Collection[NodeEntry], backup: str
 
 @contextlib.contextmanager
 def prepared_mark(access: Access, nodes: Collection[NodeEntry], backup: str | None) -> Iterator[Callable[[], None]]:
-    """Yield what `mark_running_nodes` does, with everything read before: a single exchange with each node.
+    """Prepare `mark_running_nodes`, and yield a function that applies it in one round trip per node.
 
-    Whatever else changes a node's users or its process title meanwhile is undone.
+    That function overwrites changes made meanwhile to a node's users or process title.
     """
     with Fleet(access, nodes) as fleet:
         commands = _on_each(fleet, lambda link: _marking(link, access, backup), backup)
@@ -166,7 +166,7 @@ def open_unchanged_nodes(access: Access, containers: Containers, observation: Ob
 
 
 def closed_purposes(access: Access, observation: Observation) -> set[str | None]:
-    """What the data nodes that answer are closed for; with None when one is open.
+    """The `closed_for` values of the reachable data nodes; None stands for an open node.
 
     Replicas count: applications may have written to a shard of which one node was closed, and became primary later.
     """
@@ -176,7 +176,7 @@ def closed_purposes(access: Access, observation: Observation) -> set[str | None]
 
 @contextlib.contextmanager
 def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
-    """When a restore fails or is interrupted, report which nodes it has left closed, and the way out."""
+    """If a restore fails or is interrupted, report which nodes are still closed and how to open them."""
     try:
         yield
     except BaseException:
@@ -189,7 +189,7 @@ def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
 
 
 def align_replicas(access: Access, observation: Observation, report: Report) -> None:
-    """Close replicas whose primary is closed, as new ones are not, and open those whose primary is open."""
+    """Close or open replicas to match their primary. New replicas start open."""
     changes = replica_changes(observation, access.inventory)
     for backup in set(changes.values()):
         nodes = [access.inventory.node(name) for name, wanted in changes.items() if wanted == backup]
@@ -203,7 +203,7 @@ def align_replicas(access: Access, observation: Observation, report: Report) -> 
 
 
 def replica_changes(observation: Observation, inventory: Inventory) -> dict[str, str | None]:
-    """Replicas that are not closed like their primary, with the backup for which that is closed, or None. Pure."""
+    """Map each replica whose `closed_for` must change to its primary's value. Pure."""
     primaries = {inventory.node(node.name).address: node.closed_for for node in observation.nodes if node.is_primary}
     return {
         node.name: primaries[link.primary_address]
@@ -221,7 +221,7 @@ def _run_on_all(containers: Containers, nodes: Collection[NodeEntry], script: st
 
 
 def _marking(link: Link, access: Access, backup: str | None) -> list[Command]:
-    """What closes a running server for the restore of a backup, or opens it (None)."""
+    """The commands that close a running server for the restore of `backup`, or open it if that is None."""
     link.ensure_ours()
     settings = {} if backup else declared_limits(access.inventory)  # a copy of keys works without limits (topologies/data/copy)
     settings[IDENTITY_PARAMETER] = with_closed_for(title_of(link), backup)

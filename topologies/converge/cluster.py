@@ -26,25 +26,31 @@ from topologies.spec.fields.tls import SECONDS_PER_LINK
 from topologies.stack.inventory import Inventory, NodeEntry
 
 HURRIED_TIMEOUT_MS = 500
-"""Lowest time that a primary waits before it accepts clients (CLUSTER_MIN_REJOIN_DELAY)."""
+"""Minimum time that a primary waits before it accepts clients (CLUSTER_MIN_REJOIN_DELAY)."""
 HURRY_AFTER_SECONDS = 0.4
 """Lowering the time-out earlier than this has no effect, and leaves it low for longer."""
 HURRIED_MS_PER_NODE = 20
-"""Each node pings every other one twice in that time."""
+"""The lowered timeout grows with the cluster, because each node pings every other one twice per timeout."""
 MOST_HANDSHAKES = 8
-"""Introductions that a node takes part in at the same time. Those that take longer than the node time-out fail and are repeated,
-so 96 nodes on two processors that all meet at once never form a cluster."""
-MEETING_MS_PER_LINK = round(2 * 1000 * SECONDS_PER_LINK)
-"""The node time-out of a new cluster, for each link between two nodes: twice what `plan` recommends for a restart.
+"""Maximum concurrent handshakes per node.
 
-Gossip opens all links at once. A node opens one again when it stays silent for the time-out, so with less the handshakes of 96
-nodes on two processors never end.
+A handshake that exceeds the node timeout fails and is retried, so 96 nodes that all meet at once on two CPUs never form a
+cluster.
+"""
+MEETING_MS_PER_LINK = round(2 * 1000 * SECONDS_PER_LINK)
+"""The node timeout of a new cluster, per link between two nodes: twice what `plan` recommends for a restart.
+
+Gossip opens all links at once, and a node reopens a link that is silent for the timeout. With a lower value, the handshakes of 96
+nodes on two CPUs never finish.
 """
 START_SECONDS = 2
 """A primary accepts no clients in this time after its start, whatever the time-out (CLUSTER_WRITABLE_DELAY)."""
 NAME_SECONDS = 0.4
-"""Pause between introductions that are to spread an announced name. A MEET carries no name: it breaks the link between the two
-nodes, and the first ping on the new link does. Sent in every round, it keeps the link broken."""
+"""Pause between the MEETs that spread an announced hostname.
+
+A MEET carries no hostname, but it resets the link, and the first ping on the new link does. A MEET in every round would keep the
+link down.
+"""
 SETTLE = "settle"
 
 
@@ -66,7 +72,7 @@ class _Members:
 
     @cached_property
     def former_nodes(self) -> dict[str, list[ClusterNode]]:
-        """What is said about ids that no node of the stack has, by id; ids that a silent node may have are left out."""
+        """CLUSTER NODES entries by id, for ids that no node of the stack has. Omits ids that an unreachable node may have."""
         silent = {self.entries[name].address for name in self.silent}
         found = {}
         for node_id, lines in self.slots.unanswered.items():
@@ -91,7 +97,7 @@ class _Members:
         return sorted((names for names in named if names), key=len, reverse=True)
 
     def is_blank(self, name: str) -> bool:
-        """It knows no other node and serves nothing, as a node with an empty volume does."""
+        """Whether a node knows no other node and owns no slots, like one with an empty volume."""
         view = self.views[name]
         return not view.others and not view.slots
 
@@ -117,7 +123,7 @@ def decide_cluster(observation: Observation, inventory: Inventory, overdue: Over
             return decision(actions)
     _refuse_other_clusters(members)
     if members.silent and len(members.groups) > 1:
-        return decision(waits=waits)  # parts of a cluster are joined when all nodes tell what they belong to
+        return decision(waits=waits)  # join the parts only once every node has reported its membership
     leaving = _live_strangers(members, overdue)
     if leaving:
         return decision(waits=[*waits, *leaving])
@@ -160,8 +166,11 @@ def _assign(members: _Members) -> Iterator[Action]:
 
 
 def _node_timeouts(members: _Members, overdue: Overdue) -> Iterator[Action]:
-    """Raise the node time-out while a large new cluster meets, lower it while the primaries of an empty one begin to accept
-    clients, and set it back afterwards."""
+    """Adjust cluster-node-timeout while a cluster forms, and restore the declared value afterwards.
+
+    It is raised during the handshakes of a large TLS cluster, and lowered while an empty cluster's primaries wait to accept
+    clients.
+    """
     if members.inventory.cluster is None:
         return
     declared = members.inventory.cluster.node_timeout_ms
@@ -180,7 +189,7 @@ def _node_timeouts(members: _Members, overdue: Overdue) -> Iterator[Action]:
 
 
 def _is_meeting(members: _Members, raised_ms: int) -> bool:
-    """Whether the cluster is new: from its first introduction until all views agree, or somebody stores a key."""
+    """Whether the cluster is still forming: from the first MEET until all views agree or a key is stored."""
     views = members.views.values()
     has_begun = not any(view.others for view in views) or any(view.node_timeout_ms == raised_ms for view in views)
     if members.keys or not has_begun:
@@ -189,7 +198,7 @@ def _is_meeting(members: _Members, raised_ms: int) -> bool:
     return bool(members.silent) or any(differences)
 
 
-# What must not be touched
+# Safety checks
 
 
 def _refuse_other_clusters(members: _Members) -> None:
@@ -203,7 +212,7 @@ def _refuse_other_clusters(members: _Members) -> None:
         slots = [members.views[name].slots for name in group]
         disjoint = slot_total(uncovered(covered)) >= sum(map(slot_total, slots)) + slot_total(uncovered([*covered, *slots]))
         if own and disjoint:
-            continue  # a part of a cluster that is being formed, or whose forming was interrupted: all it knows is ours
+            continue  # part of a half-formed cluster: it knows only nodes of this stack
         raise NotOurs(
             f"{', '.join(group)} of stack {members.inventory.stack} hold the state of another cluster: they know none of "
             f"{', '.join(main)} and serve slots {'; '.join(map(format_slots, slots))}. Nothing was changed. Remove their volumes "
@@ -287,7 +296,7 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
             waits.append(Wait(key, f"{', '.join(followers)} to take over from {label}", 2 * seconds))
             if not members.silent and all(_is_replaced(members, line) for line in lines):
                 best = choose_successor([members.states[name] for name in followers], members.inventory).name
-                # Nobody votes for the successor of a primary without slots, and there is nothing to lose.
+                # A primary without slots gets no failover election, and has no data to lose.
                 command = ("CLUSTER", "FAILOVER", "FORCE" if any(line.slots for line in lines) else "TAKEOVER")
                 actions.append(Action(best, (command,), f"{best} takes over from {label}, whose volume is gone", seconds))
         elif not orphaned and not members.silent:
@@ -304,7 +313,7 @@ def _is_replaced(members: _Members, line: ClusterNode) -> bool:
 
 
 def _orphaned(members: _Members, slots: Slots) -> Slots:
-    """The part of `slots` that no node of the stack serves by its own account."""
+    """The part of `slots` that no node of the stack claims."""
     gaps = members.slots.unserved
     return tuple(
         (max(first, low), min(last, high)) for first, last in gaps for low, high in slots if first <= high and low <= last
@@ -343,7 +352,7 @@ def _introduce(members: _Members) -> Iterator[Action]:
 
 
 def _spread_names(members: _Members) -> Iterator[Action]:
-    """Hurry announced names, which regular pings spread within half the node timeout."""
+    """Speed up the spread of announced hostnames, which takes regular pings up to half the node timeout."""
     for name, view in members.views.items():
         lines = {other: seen.knows(view.my_id) for other, seen in members.views.items()}
         unaware = [members.entries[other] for other, line in lines.items() if line and line.hostname != view.me.hostname]
@@ -356,7 +365,7 @@ def _meet(target: NodeEntry) -> tuple[str | int, ...]:
 
 
 def _in_turn(targets: list[NodeEntry], own: NodeEntry, most: int) -> list[NodeEntry]:
-    """At most so many of them; every node begins with those after itself, so that no two nodes begin with the same ones."""
+    """Pick up to `most` targets, starting after `own` in ring order, so that nodes do not all pick the same ones."""
     place = (own.shard, own.member)
     return sorted(targets, key=lambda node: (place > (node.shard, node.member), node.shard, node.member))[: max(0, most)]
 
@@ -373,7 +382,7 @@ def _needs_meeting(seen: ClusterNode | None, own: ClusterNode) -> bool:
 
 
 def _replicate(members: _Members) -> Iterator[Action]:
-    """Nodes that serve nothing follow the primary of their shard, as soon as they know it."""
+    """Make each primary without slots replicate its shard's primary, once it knows that node."""
     for name, view in members.views.items():
         if view.slots or not view.me.is_primary:
             continue
@@ -386,11 +395,11 @@ def _replicate(members: _Members) -> Iterator[Action]:
 
 
 def shard_primary(slots: ClusterSlots, name: str) -> str | None:
-    """Whom a node without slots has to follow: the primary of its shard, in a new shard its first node. None when unknown."""
+    """The node that `name` should replicate: its shard's primary, or a new shard's first node. None if unknown or itself."""
     leader = next(iter(slots.shard_of[name].primaries), name)
     view = slots.views.get(leader)
     if leader == name or view is None or (not view.slots and slots.unserved):
-        return None  # without an owner of all slots the shard may have lost its own; an empty node must not stand for them
+        return None  # unserved slots may be this shard's, and an empty node must not replace their owner
     return leader
 
 
@@ -398,7 +407,7 @@ def shard_primary(slots: ClusterSlots, name: str) -> str | None:
 
 
 def _unsettled(members: _Members, overdue: Overdue) -> Iterable[Wait]:
-    """What still has to settle by itself before the cluster is complete."""
+    """Yield the conditions to wait for before the cluster is complete."""
     for name, view in members.views.items():
         for text in view_differences(members.observation, members.inventory, name):
             yield Wait("views", f"every node to see the same cluster: {text}")

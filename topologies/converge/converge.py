@@ -34,20 +34,20 @@ from topologies.standby.roles import decide_standby
 
 BASE_SECONDS = 60.0
 BUSY_SECONDS = 900.0
-"""Longest time while some node loads its data or copies it from its primary."""
+"""Timeout while a node is loading or syncing data."""
 FIRST_POLL_SECONDS = 0.01
 LAST_POLL_SECONDS = 0.25
 SOUND_SECONDS = 20.0
-"""Time for what a cluster puts right by itself: after 5 s it moves a spare replica to a primary without any."""
+"""Time for a cluster to heal itself: after 5 s it migrates a spare replica to a primary that has none."""
 ABSENCE_SECONDS = 5.0
-"""While nodes are away, what takes longer than this waits for them."""
+"""While hosts are down, a wait that lasts longer than this is assumed to depend on them."""
 QUIET_SECONDS = 1.0
 """A wait is reported when it lasts longer than this."""
 
 
 @dataclass(frozen=True)
 class ConvergeResult:
-    """What was changed (nothing when the stack was as declared already), how long it took, and the last look."""
+    """The changes made (none if the stack was already as declared), the duration and the last observation."""
 
     changes: tuple[str, ...]
     seconds: float
@@ -63,13 +63,13 @@ class _Memory:
     sent: dict[tuple[object, ...], float] = field(default_factory=dict)
 
     def due(self, actions: tuple[Action, ...], now: float) -> tuple[Action, ...]:
-        """The actions that were not sent just before."""
+        """Return the actions whose retry interval has passed, and record them as sent."""
         due = tuple(a for a in actions if now - self.sent.get((a.node, a.commands), float("-inf")) >= a.again_after_seconds)
         self.sent.update({(a.node, a.commands): now for a in due if a.again_after_seconds})
         return due
 
     def only_waits(self, step: Decision, now: float) -> bool:
-        """Whether nothing is left but waits that have lasted for some time, and may go on."""
+        """Whether only waits remain, all older than ABSENCE_SECONDS and none for a primary's confirmation."""
         lasting = all(now - self.since.get(wait.key, now) > ABSENCE_SECONDS and wait.key != CONFIRMED for wait in step.waits)
         return lasting and not step.actions
 
@@ -109,7 +109,7 @@ def converge(
         observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation, report)
     await_endpoints(access, report)
     update_standby(access, observation, report)
-    for problem in find_problems(observation, access.inventory):  # what only the user can settle
+    for problem in find_problems(observation, access.inventory):  # problems that only the user can fix
         if problem.kind == "closed" and _is_restored_next(observation, access.inventory):
             continue
         report(f"{problem.text} ({problem.remedy.format(stack=access.inventory.stack)})")
@@ -123,7 +123,7 @@ def _is_restored_next(observation: Observation, inventory: Inventory) -> bool:
 
 
 def _await_sound(fleet: Fleet, access: Access, observation: Observation, report: Report) -> Observation:
-    """Wait until nothing is wrong with the nodes; what passes by itself gets its time. Raises CheckFailed with what is left."""
+    """Wait for transient problems and drift to clear. Raises CheckFailed with those that remain."""
     inventory, quiet_since = access.inventory, time.monotonic()
     looping = LoopingReplicas(fleet, inventory, report)
     while problems := _what_is_left(fleet, access, observation):
@@ -236,7 +236,7 @@ def _pause(elapsed: float) -> None:
 def _timed_out(
     observation: Observation, inventory: Inventory, step: Decision, refusals: list[str], seconds: float
 ) -> ToolkitError:
-    """The error when the time is over: what was waited for, and the last state."""
+    """Build the timeout error, with the pending waits and the last state."""
     awaited = dict.fromkeys(wait.text for wait in step.waits)
     judged = verdict(observation, inventory)
     parts = [f"stack {inventory.stack} did not reach its declared shape within {seconds:.0f} s; last state: {judged.line}"]

@@ -17,10 +17,11 @@ from topologies.stack.inventory import Inventory, NodeEntry
 
 @dataclass(frozen=True)
 class Change:
-    """`leaving` are nodes that run and are not declared any more. `rebalance`: the number of shards is another one.
+    """A change of topology.
 
-    With `accept_loss` an unsynced replica may take over from a primary that leaves. `is_other_trust`: nodes trust other
-    certificates than before, which alone is no change of topology.
+    `leaving` are running nodes that are no longer declared. `rebalance`: the number of shards has changed. With `accept_loss`, an
+    unsynced replica may take over from a leaving primary. `is_other_trust`: the trusted certificates have changed, which alone is
+    not a change of topology.
     """
 
     leaving: tuple[NodeEntry, ...] = ()
@@ -46,7 +47,7 @@ Group = tuple[NodeState, list[NodeState]]
 
 @dataclass(frozen=True)
 class Departure:
-    """What has to be done before nodes can leave.
+    """The steps needed before nodes can leave.
 
     `switches` maps a primary that leaves to the replica that takes its place; `unsynced` are such switches to replicas that lack
     writes. `drained` are primaries that give all slots away. `reassigned` maps spare replicas to primaries whose own replicas all
@@ -82,9 +83,9 @@ def takes_no_part(state: NodeState) -> bool:
 
 
 def still_members(observation: Observation, inventory: Inventory, leaving: Collection[NodeEntry]) -> tuple[NodeEntry, ...]:
-    """Those of the nodes `leaving`, which were observed too, that the nodes of the inventory still count on.
+    """The `leaving` nodes that the remaining nodes still depend on. The observation must include them.
 
-    The others have left in an update that was interrupted afterwards, or are down and have nothing that is needed.
+    The others left during an interrupted update, or are down and hold nothing that is needed.
     """
     staying = [observation.of(node.name) for node in inventory.nodes]
     views = [state.cluster for state in staying if state.cluster]
@@ -115,7 +116,7 @@ def already_forgotten(observation: Observation, inventory: Inventory, absent: Co
 
 
 def without_entries(observation: Observation, gone: Addresses) -> Observation:
-    """The observation without what nodes still list about others that are `gone`, unless those serve slots."""
+    """Drop the `gone` addresses from all cluster and sentinel views, except entries that own slots."""
 
     def cleaned(state: NodeState) -> NodeState:
         if cluster := state.cluster:
@@ -131,7 +132,7 @@ def without_entries(observation: Observation, gone: Addresses) -> Observation:
 
 
 def departure(observation: Observation, inventory: Inventory, leaving: Collection[NodeEntry]) -> Departure:
-    """What has to be done before the data nodes `leaving`, which were observed too, can leave the stack."""
+    """Plan the steps needed before the data nodes `leaving` can leave. The observation must include them."""
     if not leaving:
         return Departure()
     names = {node.name for node in leaving}
@@ -156,10 +157,11 @@ def _follows(node: NodeState, primary: str, inventory: Inventory, leaving: Colle
 
 
 def _of_shards(observation: Observation, inventory: Inventory, leaving: set[str], closed: set[str]) -> Departure:
-    """Groups of a primary and its replicas: those that keep nodes stay, as many as are declared; the others are drained.
+    """Plan a departure from a cluster: keep up to the declared number of groups, and drain the rest.
 
-    `closed` are those of `leaving` whose shard is not declared any more: a group in which nobody stays is drained then, also when
-    fewer than declared are left, because a shard that stays serves no slots.
+    Groups with remaining nodes are preferred. `closed` are the leaving nodes whose shard is no longer declared. If one of them
+    leads a group that leaves entirely, the group is drained even when too few groups remain, as happens when a declared shard
+    owns no slots yet.
     """
     states = {node.name: node for node in observation.nodes if node.cluster}
     views: dict[str, ClusterView] = {name: state.cluster for name, state in states.items() if state.cluster}
@@ -199,7 +201,7 @@ def _staying(followers: Collection[NodeState], leaving: Collection[str]) -> tupl
 
 
 def _falls_short(primary: NodeState, followers: Collection[NodeState], leaving: Collection[str], inventory: Inventory) -> bool:
-    """A primary that stays, and none of whose replicas does."""
+    """Whether a primary stays while all its replicas leave."""
     staying, _ = _staying(followers, leaving)
     return bool(inventory.replicas and followers) and not staying and primary.name not in leaving
 
@@ -211,10 +213,10 @@ def _spare(
     leaving: Collection[str],
     shard_of: Mapping[str, int],
 ) -> tuple[list[str], list[str]]:
-    """Replicas that stay and that nobody needs: those of now, and those of primaries that are drained first.
+    """Return the remaining replicas that are spare now, and those that become spare once their primary is drained.
 
-    A failover lets the cluster move replicas between shards by itself, so that those that stay may stand where they are not
-    needed (`cluster-allow-replica-migration`). Of several with one primary its own shard's is the one that it needs.
+    After a failover, the cluster may migrate replicas to shards that do not need them (`cluster-allow-replica-migration`). Each
+    primary keeps one replica, preferably from its own shard.
     """
     later = [node.name for _, followers in surplus for node in _staying(followers, leaving)[0]]
     needed: set[str] = set()
@@ -227,7 +229,7 @@ def _spare(
 
 
 def _handed_over(groups: Collection[Group], leaving: Collection[str], inventory: Inventory) -> Departure:
-    """Successors of primaries that leave, and shards that would keep no copy beside their primary."""
+    """Choose successors for leaving primaries, and report shards that would keep no synced replica."""
     switches: dict[str, str] = {}
     unsynced: dict[str, str] = {}
     problems: list[str] = []
@@ -267,7 +269,7 @@ def without_slots(observation: Observation, found: Departure, leaving: Collectio
 def quorum_problems(
     observation: Observation, inventory: Inventory, leaving: Collection[NodeEntry], joining: int
 ) -> tuple[str, ...]:
-    """Whether too few voters would be left: sentinels that answer, of which `joining` do not exist yet."""
+    """Report if too few sentinels would remain for a majority. Counts the reachable ones plus `joining` new ones."""
     if not any(node.is_sentinel for node in leaving) or not inventory.sentinels:
         return ()
     seen = {node.name: node for node in observation.nodes}

@@ -13,13 +13,13 @@ from topologies.waiting import wait_until
 
 SENTINEL_PASSWORD = "sentinel-pass"  # noqa: S105 - the name of a setting
 START_SCRIPT_SECONDS = 5.0
-"""For the start script to notice that its server has loaded the data."""
+"""Time for the start script to notice that its server has loaded the data."""
 
 
 def restore_logins_and_addresses(access: Access, fleet: Fleet, report: Report) -> bool:
-    """Restore them before the shape is looked at, because without them no node follows, watches or is found.
+    """Restore users, logins and announced addresses. This comes first, because replication and discovery depend on them.
 
-    Returns False when some server could not be asked; the shape waits for it, and `restore_users` has to be called again.
+    Returns False if a server could not be queried. Call `restore_users` again after `reach_shape` in that case.
     """
     try:
         restore_users(access, fleet, report)
@@ -32,9 +32,9 @@ def restore_logins_and_addresses(access: Access, fleet: Fleet, report: Report) -
 
 
 def restore_users(access: Access, fleet: Fleet, report: Report) -> list[str]:
-    """Give servers whose users were changed by hand the declared ones again; others keep all their connections.
+    """Reset ACL users that differ from the declared ones. Servers without drift keep all their connections.
 
-    Raises the first error of a server that could not be asked, at the end.
+    Tries every server, then raises the first error.
     """
 
     def restore(link: Link) -> dict[str, str]:
@@ -71,7 +71,7 @@ def _await_declared_acl_file(link: Link, access: Access) -> None:
 
 
 def _restore_connection_parameters(access: Access, fleet: Fleet, report: Report) -> None:
-    """Servers that cannot be asked are left as they are."""
+    """Reset replication logins and announced addresses that have drifted. Skips servers that cannot be queried."""
 
     def restore(link: Link) -> list[str]:
         declared = connection_parameters(access, link.node)
@@ -90,9 +90,9 @@ def _restore_connection_parameters(access: Access, fleet: Fleet, report: Report)
 
 
 def _restore_sentinel_login(access: Access, fleet: Fleet, report: Report) -> None:
-    """With which password sentinels log in to data nodes and to each other.
+    """Reset the password that sentinels use for data nodes (auth-pass) and for each other (sentinel-pass).
 
-    Only the second one can be read. So it is set last, and where it is right, the other one is, too.
+    Only sentinel-pass can be read back. It is set last, so if it is correct, auth-pass is too.
     """
     settings = access.inventory.sentinel
     if settings is None:

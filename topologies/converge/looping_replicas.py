@@ -1,4 +1,4 @@
-"""Ends the wait for a replica in a full-sync loop: by the declared settings if they are new, else with an error.
+"""Handles a full-sync loop during a wait: applies the declared sync settings if they differ, and fails otherwise.
 
 Parameters are otherwise set only when all replicas are in sync, so a spec that would end the loop could never be applied.
 """
@@ -16,7 +16,7 @@ SYNC_PARAMETERS = ("client-output-buffer-limit", "repl-timeout")
 
 
 class LoopingReplicas:
-    """Acts only on attempts that fail during the wait: the one under way may succeed, because the load has dropped."""
+    """Tracks full-sync loops. Only failures during the wait count: the current attempt may succeed if the load has dropped."""
 
     def __init__(self, fleet: Fleet, inventory: Inventory, report: Report) -> None:
         self._fleet, self._inventory, self._report = fleet, inventory, report
@@ -25,7 +25,7 @@ class LoopingReplicas:
         self._failed_at: dict[str, float] = {}
 
     def check(self, observation: Observation) -> str | None:
-        """Returns why waiting is pointless; None while there is hope."""
+        """Return an error message if a loop persists with the declared settings; None to keep waiting."""
         if self._checked_at is None:
             self._checked_at = observation.at
         if observation.at - self._checked_at < CHECK_SECONDS:
@@ -42,7 +42,7 @@ class LoopingReplicas:
         return None
 
     def _apply_declared(self, loop: SyncLoop) -> bool:
-        """Returns whether anything was changed."""
+        """Set the declared sync parameters on the loop's nodes. Returns whether any changed."""
         declared, has_changed = expected_parameters(self._inventory), False
         for node in loop.nodes:
             link = self._fleet.links[node]

@@ -20,7 +20,7 @@ DEMOTION_SECONDS = 12.0
 """A sentinel waits four publish periods (8 s) and some time before it turns a returned primary into a replica."""
 ELECTION_SECONDS = 15.0
 PROMOTABLE_SECONDS = 3.0
-"""A replica that has copied its data allows its promotion within 0.1 s, unless somebody forbade that by hand."""
+"""A synced replica becomes promotable within 0.1 s, unless its priority was changed manually."""
 HANDOVER_SECONDS = 3.0
 SETTLED_SECONDS = 10.0
 """A primary that came back waits 5 s for peers that start together with it (topologies/node/confirm.sh)."""
@@ -160,7 +160,7 @@ def holds_data(node: NodeState) -> bool:
 def _follow(
     primary: NodeState, nodes: list[NodeState], observation: Observation, inventory: Inventory, overdue: Overdue
 ) -> tuple[list[Action], list[Wait]]:
-    """Let all nodes follow the one primary; those that do already are left alone."""
+    """Make all nodes replicate the primary; those that already do are left alone."""
     actions: list[Action] = []
     waits = _unconfirmed(primary, inventory, overdue)
     for node in nodes:

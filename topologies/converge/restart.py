@@ -1,6 +1,6 @@
-"""Restarts nodes in place, one after the other, for parameters that servers read only when they start.
+"""Restarts nodes in place, one at a time, to apply parameters that servers read only at startup.
 
-Which nodes still have an old value is asked of the servers each time, so an interrupted run is simply run again.
+Each run queries the servers for outdated values, so an interrupted run can simply be repeated.
 """
 
 import time
@@ -73,7 +73,7 @@ def restart_in_place(
 def _await_next(
     fleet: Fleet, containers: Containers, left: Mapping[str, tuple[str, ...]], report: Report
 ) -> tuple[str, Observation]:
-    """The next node, as soon as it may be stopped, and the observation that allows it."""
+    """Wait until the next node is safe to stop. Returns its name and the observation that shows it."""
     inventory = containers.inventory
 
     def look_for(observation: Observation) -> str | None:

@@ -63,9 +63,9 @@ def data_loss(observation: Observation, inventory: Inventory, name: str) -> str 
 
 
 def data_in_memory_only(observation: Observation) -> str | None:
-    """What would be gone if all nodes stopped together, whatever replicas there are; None when files have everything.
+    """Describe the data that would be lost if all nodes stopped together; None if everything is on disk.
 
-    Replicas count when their primary is away, because then nobody else has their data.
+    Replicas count while their primary is unreachable, because they may hold the only copy.
     """
     found = []
     for state in observation.nodes:
@@ -81,9 +81,9 @@ def data_in_memory_only(observation: Observation) -> str | None:
 
 
 def newer_replicas(observation: Observation, inventory: Inventory) -> str | None:
-    """Which replicas have data that is gone when all nodes stop now and start again; None when there are none.
+    """Describe the replicas that would lose data in a restart of all nodes; None if there are none.
 
-    Their primary is away. It would be primary again, with its last snapshot, and they would copy that.
+    Their primary is down. It would return as primary with its last snapshot, and they would sync from it.
     """
     found = []
     for number, shard in live_shards(observation, inventory).items():
@@ -125,5 +125,5 @@ def next_to_stop(observation: Observation, inventory: Inventory, names: Collecti
 
 
 def is_copying(observation: Observation) -> bool:
-    """Whether some node loads its data or copies it from its primary, which takes as long as it takes."""
+    """Whether any node is loading its data or in a full sync."""
     return any(node.loading or (node.replication and node.replication.sync_in_progress) for node in observation.nodes)

@@ -50,10 +50,10 @@ LEFT = "left"
 
 
 def reshape(access: Access, change: Change, report: Report = print) -> ConvergeResult:
-    """Bring a running stack to another topology, and then to everything else that is declared, as `converge` does.
+    """Apply a change of topology to a running stack, then converge it.
 
-    Raises what `converge` raises, CheckFailed when a node cannot leave or its slots find no room, Busy while somebody else moves
-    slots of the stack. Nodes that were to leave are then still part of it, or can be told to leave again.
+    Raises the errors of `converge`, CheckFailed if a node cannot leave or there is no room for its slots, and Busy while another
+    process moves slots. After an error, the change can be run again.
     """
     if change:
         _change_topology(access, change, report)
@@ -90,7 +90,7 @@ def _change_topology(access: Access, change: Change, report: Report) -> None:
             report(f"{error}\ngoing on all the same: change.accept_loss is set")
         _hand_over(fleet, whole, target, replace(change, leaving=present), report, dismissed)
         if present:
-            apply_parameters(fleet, target, "min-replicas-to-write")  # it counts those that leave
+            apply_parameters(fleet, target, "min-replicas-to-write")  # the old value counts the leaving replicas
             (_forget if target.topology == "cluster" else _detach)(fleet, whole, target, present, report)
     if target.topology == "cluster":
         absent = [node for node in change.data_nodes if node not in present]
@@ -143,7 +143,7 @@ def _stop_watching(fleet: Fleet, sentinels: Collection[NodeEntry], report: Repor
 
 
 def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, report: Report, dismissed: Addresses) -> None:
-    """Replicas take over from primaries that leave, and slots move to shards that stay."""
+    """Switch over from leaving primaries, and move slots to the remaining shards."""
     rebalance = change.rebalance and target.topology == "cluster"
     for _ in range(ROUNDS):
         observation = look(fleet, whole.inventory)
@@ -189,7 +189,7 @@ def _move_slots(access: Access, drained: Collection[str], report: Report) -> Non
 
 
 def _proposal(access: Access, drained: Collection[str], report: Report) -> Proposal:
-    """The plan. An interrupted move is ended first where it stands, because the goal may have changed."""
+    """Plan the slot moves. An interrupted reshard is aborted first, because its goal may be outdated."""
     weights = dict.fromkeys(drained, 0.0)
     try:
         return propose(access, weights)
@@ -217,7 +217,7 @@ def _progress(report: Report) -> Callable[[Progress], None]:
 
 
 def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[NodeEntry], report: Report) -> None:
-    """All nodes that stay forget those that leave once these serve nothing."""
+    """Make the remaining nodes forget the leaving ones, once those own no slots."""
     wait = Wait(f"{_names(leaving)} to leave", FORGET_SECONDS, POLL_SECONDS)
     while True:
         observation = look(fleet, whole.inventory)
@@ -272,7 +272,7 @@ def _mark_left(link: Link, inventory: Inventory) -> None:
 
 
 def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[NodeEntry], report: Report) -> None:
-    """Let nodes outside a cluster follow no node any more. Sentinels are locked out first, so that none promotes them."""
+    """Detach leaving replicas outside a cluster. Sentinels are locked out first, so that none promotes them."""
     _repoint(fleet, whole, target, {node.address for node in leaving}, report)
     for node in leaving:
         link = fleet.links[node.name]
@@ -288,7 +288,7 @@ def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
 
 
 def _repoint(fleet: Fleet, whole: Access, target: Inventory, addresses: Collection[str], report: Report) -> None:
-    """Let nodes that stay, but follow one that leaves, follow the primary."""
+    """Point the remaining replicas of leaving nodes at the primary."""
     observation = look(fleet, whole.inventory)
     if observation.is_standby:
         return

@@ -1,9 +1,9 @@
-"""Nodes that do not answer while a command waits for them: servers that hang are restarted, nodes that cannot start end the wait.
+"""Handles unreachable nodes during a wait: restarts hung servers, and ends the wait if a node cannot start.
 
-Redis 8.0 has a fault in its cluster bus. When a message that a node sent before its promotion arrives after the news of the
-demoted primary, the receiver takes each of the two for a replica of the other, and looks for their primary in an endless loop
-(the same as valkey issues 609 and 1015). Its process works at full speed, answers nobody and never ends. Only a restart helps. It
-is safe, because only a node is restarted that the cluster has given up.
+Redis 8.0 has a bug in its cluster bus. If a message that a node sent before its promotion arrives after one from the demoted
+primary, the receiver sees each as a replica of the other, and loops forever looking for their primary (as in valkey issues 609
+and 1015). It spins and answers no requests until it is restarted. The restart is safe, because it applies only to nodes that the
+cluster has marked as failed and that own no slots.
 """
 
 from collections.abc import Callable, Collection
@@ -18,15 +18,15 @@ from topologies.stack.inventory import Inventory
 STARTING_SECONDS = 1.0
 """A node that is silent for less than this has probably just been started."""
 SILENT_SECONDS = 5.0
-"""Silence before the process of a node is looked at, counted from the moment at which the cluster has given it up."""
+"""Delay between the cluster marking a node as failed and the check of its CPU usage."""
 BUSY_SHARE = 0.1
-"""Of one processor. A server in a loop takes all that it gets; one that is frozen, or waits for a disk, next to none."""
+"""CPU usage, in cores, from which a server counts as spinning. A frozen or disk-bound one uses almost none."""
 
 
 def given_up(seen: Observation, inventory: Inventory) -> tuple[str, ...]:
-    """Silent nodes of a cluster that every primary which answers holds for failed, and for the owner of no slot. Pure.
+    """Unreachable nodes that every reachable primary lists as failed and without slots. Pure.
 
-    None of them serves anybody: a replica, or a primary whose replica took over.
+    Such a node serves no clients: it is a replica, or a primary whose replica took over.
     """
     primaries = [node.cluster for node in seen.nodes if node.cluster and node.is_primary and node.cluster.slots]
     if not primaries:
@@ -42,7 +42,7 @@ def given_up(seen: Observation, inventory: Inventory) -> tuple[str, ...]:
 
 
 class SilentNodes:
-    """What is known about silent nodes from one look at the stack to the next."""
+    """Tracks unreachable nodes across observations."""
 
     def __init__(
         self,
@@ -59,7 +59,7 @@ class SilentNodes:
         self._has_reported = False
 
     def check(self, observation: Observation, ignored: Collection[str] = ()) -> str | None:
-        """Restart servers that hang; returns why a node (other than those `ignored`) cannot start, None while there is hope."""
+        """Restart hung servers. Returns why a node outside `ignored` cannot start, or None to keep waiting."""
         now = self._now()
         silent = [node.name for node in observation.nodes if not node.reachable and node.name not in ignored]
         self._silent_since = {name: self._silent_since.get(name, now) for name in silent}
@@ -78,7 +78,7 @@ class SilentNodes:
             return None
 
     def _restart_hung(self, containers: Containers, now: float) -> None:
-        """Each node once: one that is silent again works at something that takes its time, and would never end it."""
+        """Restart each hung node only once: if it blocks again, it is doing slow work that restarts would interrupt."""
         for name, since in self._given_up_since.items():
             if now - since < SILENT_SECONDS or name in self._restarted:
                 continue
@@ -90,6 +90,6 @@ class SilentNodes:
 
 
 def hangs(containers: Containers, name: str) -> bool:
-    """Whether the processes of a node that answers nobody work all the same. Takes a second or two."""
+    """Whether an unreachable node is busy on the CPU. Takes a second or two."""
     share = containers.processor_share(containers.inventory.node(name))
     return share is not None and share >= BUSY_SHARE

@@ -15,7 +15,7 @@ from topologies.waiting import Wait
 PATIENCE_SECONDS = 120.0
 """Time for a restarted node to answer, and for all to agree again."""
 COPY_SECONDS = 900.0
-"""The same while some node loads or copies its data."""
+"""Timeout while a node is loading or syncing data."""
 
 
 def await_settled(
@@ -25,7 +25,7 @@ def await_settled(
     problem_of: Callable[[Observation], str | None],
     taken: str | None = None,
 ) -> tuple[Observation, str | None]:
-    """Observe until `problem_of` finds no problem; returns the last observation, and the problem that is left after too long.
+    """Poll until `problem_of` finds no problem. Returns the last observation, and the remaining problem on timeout.
 
     It gives up early when a replica loops, or a node other than `taken` cannot start. While data is copied, it waits longer.
     """
@@ -46,7 +46,7 @@ def await_settled(
 
 
 def await_agreement(fleet: Fleet, containers: Containers, report: Report) -> str | None:
-    """Wait until all nodes are as provisioned and agree; returns the problem that is left after too long."""
+    """Wait until all nodes are as provisioned and agree. Returns the remaining problem on timeout."""
 
     def first_problem(observation: Observation) -> str | None:
         return next((problem.text for problem in shape_problems(observation, containers.inventory)), None)

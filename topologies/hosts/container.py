@@ -59,7 +59,7 @@ def create_container(client: Any, description: ContainerDescription) -> Containe
 
 
 def start_container(client: Any, description: ContainerDescription) -> Container:
-    """Create and start a container. One that cannot start is removed."""
+    """Create and start a container. It is removed if it fails to start."""
     container = create_container(client, description)
     try:
         container.start()
@@ -70,7 +70,10 @@ def start_container(client: Any, description: ContainerDescription) -> Container
 
 
 def remove_container(container: Container) -> None:
-    """Kill and remove a container with its anonymous volumes. What the engine refuses to remove is found later by its labels."""
+    """Kill and remove a container with its anonymous volumes.
+
+    A failure is only logged: a later cleanup finds the container by its labels.
+    """
     try:
         container.remove(force=True, v=True)
         log.debug("removed container %.12s", container.id)
@@ -80,7 +83,7 @@ def remove_container(container: Container) -> None:
 
 @contextlib.contextmanager
 def temporary_container(client: Any, description: ContainerDescription) -> Iterator[Container]:
-    """A container that is not started yet, and is always removed."""
+    """Create a container without starting it, and remove it on exit."""
     container = create_container(client, description)
     try:
         yield container

@@ -1,4 +1,4 @@
-"""The one description of a container, and how it becomes a request of the Docker API or a `docker run` command.
+"""Describes a container, and turns the description into a Docker API request or a `docker run` command.
 
 A description is safe by default: no root, capabilities, network or write access to the image, and limited memory. Every
 privilege is a field that the caller names. `provision/resources/container_resource.py` makes a Pulumi resource of the same
@@ -173,7 +173,7 @@ def run_command(description: ContainerDescription, host: str = LOCAL_HOST) -> li
         "cpu-shares": description.cpu_shares, "oom-score-adj": description.oom_score, "stop-timeout": description.stop_seconds,
         "cap-drop": "ALL", "security-opt": NO_NEW_PRIVILEGES, "log-driver": "none", "pull": "never",
     }  # fmt: skip
-    # The command would add the `proxies` of its config.json, with their passwords. The API adds none.
+    # The Docker CLI would inject the `proxies` of its config.json, passwords included. The API does not.
     no_proxies = {spelling: "" for name in configured_proxies(address_of(host)) for spelling in (name, name.upper())}
     repeated = {
         "label": _pairs(description.labels),

@@ -1,6 +1,6 @@
 """Copies text files to a volume, through a container that is never started.
 
-This module loads fast: it is on the way of every first `pulumi up`.
+Keep its imports light: every first `pulumi up` loads it.
 """
 
 import io
@@ -21,7 +21,7 @@ VOLUME_WRITER = "volume-writer"
 """Purpose of the containers that this module creates."""
 FOLDER = "/target"
 READABLE, FOLDER_MODE = 0o444, 0o755
-"""Every image has another user for its server. Only root and the containers of a stack can read its volumes."""
+"""World-readable, because the server's uid varies by image. Only root and the stack's containers can access its volumes."""
 
 
 def copy_to_volume(stack: str, volume: str, image: str, files: Mapping[str, str], host: str = LOCAL_HOST) -> None:

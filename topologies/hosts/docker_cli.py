@@ -1,4 +1,4 @@
-"""Keeps the Docker settings of the user's shell from the `docker` command and from Pulumi's provider."""
+"""Isolates the Docker CLI and Pulumi's provider from the Docker variables in the user's shell."""
 
 import os
 from collections.abc import Iterable
@@ -14,10 +14,10 @@ KEPT_FOR_TCP = ("DOCKER_CERT_PATH", "DOCKER_TLS", "DOCKER_TLS_VERIFY")
 
 
 def docker_command(host: str = LOCAL_HOST) -> list[str]:
-    """How a `docker` command begins that acts like `docker_client(host)`, whatever the user's shell says.
+    """Return the argv prefix of a `docker` command that uses the same engine as `docker_client(host)`.
 
-    The engine is named, and all other DOCKER_ variables are removed: with
-    DOCKER_CONTENT_TRUST or DOCKER_DEFAULT_PLATFORM, for example, it asks a registry for images that were built here.
+    Unrelated DOCKER_ variables are unset. With DOCKER_CONTENT_TRUST or DOCKER_DEFAULT_PLATFORM, for example, the CLI would ask a
+    registry for locally built images.
     """
     endpoint = endpoint_of(host)
     address = endpoint.address
@@ -29,9 +29,9 @@ def docker_command(host: str = LOCAL_HOST) -> list[str]:
 
 
 def require_no_other_context(hosts: Iterable[str]) -> None:
-    """Raises InvalidInput when DOCKER_CONTEXT names another engine than one of `hosts`, given as to `docker_client`.
+    """Raise InvalidInput if DOCKER_CONTEXT is set and does not match every one of `hosts`.
 
-    Pulumi's provider prefers that variable even to a host that it is given. Our commands unset it; plain `pulumi` does not.
+    In Pulumi's provider, that variable overrides even an explicit host. Our commands unset it; plain `pulumi` does not.
     """
     if not (name := os.environ.get("DOCKER_CONTEXT")):
         return

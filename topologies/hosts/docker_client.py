@@ -24,16 +24,16 @@ from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
 from topologies.real_time import monotonic
 from topologies.spec.host_names import LOCAL_HOST
 
-if TYPE_CHECKING:  # the models take long to load, and this module is on the way of every first `pulumi up`
+if TYPE_CHECKING:  # the models are slow to import, and every first `pulumi up` loads this module
     from topologies.spec.fields.stack import HostSpec
 
 LOCAL_SCHEMES = ("unix://", "npipe://")
 SSH = "ssh://"
 CONNECT_SECONDS = 5.0
 IDLE_SECONDS = 2.0
-"""A connection to another machine is not reused after this time: if that has rebooted meanwhile, it still looks open."""
+"""Remote connections idle for longer are not reused: they still look open after the peer has rebooted."""
 TIMEOUT_SECONDS = 120
-"""Limit for one answer: stopping a node takes up to its stop timeout."""
+"""Timeout per request. It is long because stopping a node takes up to its stop timeout."""
 
 
 def endpoint_of(host: str) -> DockerEndpoint:
@@ -46,9 +46,9 @@ def address_of(host: str = LOCAL_HOST) -> str:
 
 
 def use_no_certificates() -> None:
-    """For a stack on the engine of this environment: when that is a socket, Pulumi's provider must not use certificates for it.
+    """Unset Docker's TLS variables if the selected engine is a local socket.
 
-    They are for the hosts of other stacks then.
+    They are then meant for the hosts of other stacks, but Pulumi's provider would apply them to the socket.
     """
     if is_local(address_of()):
         for name in ("DOCKER_CERT_PATH", "DOCKER_TLS_VERIFY"):
@@ -61,15 +61,15 @@ def is_local(address: str) -> bool:
 
 
 def is_without_engine() -> bool:
-    """Whether this machine has no engine, only other hosts. Unlike an engine that does not answer, it then has no containers."""
+    """Whether the selected engine's Unix socket is missing. Such a machine counts as having no containers, not as unreachable."""
     address = address_of()
     return address.startswith("unix://") and not Path(address.removeprefix("unix://")).exists()
 
 
 class _Connection(docker.APIClient):
-    """Raises Unreachable when the engine stops answering; `address` is empty until it has answered.
+    """An API client that raises Unreachable when the engine stops answering, and translates Podman's responses.
 
-    Podman's answers are translated (`podman.py`).
+    `address` is empty until the engine's first response.
     """
 
     address = ""
@@ -77,7 +77,8 @@ class _Connection(docker.APIClient):
     _last_request = 0.0
 
     def prepare_request(self, request: requests.Request) -> requests.PreparedRequest:
-        # No proxy, and no REQUESTS_CA_BUNDLE in place of the engine's ca.pem. Set here: the constructor sends a request.
+        # Ignore proxies, and REQUESTS_CA_BUNDLE, which would replace the engine's ca.pem. This is set here because the
+        # constructor already sends a request.
         self.trust_env = False
         return super().prepare_request(request)
 
@@ -140,15 +141,15 @@ class _Client(docker.DockerClient):
 
 
 def docker_client(host: str, timeout_seconds: int = TIMEOUT_SECONDS) -> docker.DockerClient:
-    """A client of a Docker host, which has answered.
+    """Connect to a Docker host. Raises Unreachable if it does not answer.
 
-    `timeout_seconds` limits each answer. `host` is LOCAL_HOST or an address such as ssh://user@machine. Raises Unreachable.
+    `host` is LOCAL_HOST or an address such as ssh://user@machine. `timeout_seconds` applies to each request.
     """
     return connect(endpoint_of(host), timeout_seconds, is_chosen=host == LOCAL_HOST)
 
 
 def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = False) -> docker.DockerClient:
-    """`docker_client` for an endpoint. Programs that this process starts afterwards reach it without a proxy, too."""
+    """Connect to an endpoint, and exempt it from the HTTP proxy for child processes too. Raises Unreachable."""
     address = endpoint.address
     bypass_proxy_for_engine(address)
     environment = {**os.environ, **endpoint.variables}
@@ -156,7 +157,7 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
         environment = {"DOCKER_HOST": f"unix://{forward(address) / SOCKET}"}
     try:
         _require_listener(address)
-        # It asks the engine for its API version.
+        # The constructor asks the engine for its API version.
         client = _Client(timeout=timeout_seconds, **kwargs_from_env(environment=environment))
         client.api.address = address
         return client
@@ -192,7 +193,7 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
 
 @cache
 def is_podman(address: str) -> bool:
-    """Whether Podman answers at this address. An engine that does not answer is reported by whoever needs it."""
+    """Whether the engine at this address is Podman. False if it is unreachable: the code that uses the engine reports that."""
     with suppress(Unreachable), closing(docker_client(address)) as client:
         return isinstance(client.api, _Connection) and client.api.is_podman
     return False
@@ -210,7 +211,7 @@ def _refused_certificate(address: str, error: str) -> str:
 
 
 def clients_of(hosts: "Mapping[str, HostSpec]") -> dict[str, docker.DockerClient]:
-    """A client for each host of a spec, by name; without any, LOCAL_HOST alone. Raises Unreachable."""
+    """Connect to each host of a spec, or to LOCAL_HOST if it has none. Returns clients by host name; raises Unreachable."""
     found = clients_or_errors(hosts)
     if errors := [f"host {name}: {error}" for name, error in found.items() if isinstance(error, Unreachable)]:
         raise Unreachable("; ".join(errors))
@@ -218,9 +219,9 @@ def clients_of(hosts: "Mapping[str, HostSpec]") -> dict[str, docker.DockerClient
 
 
 def clients_or_errors(hosts: "Mapping[str, HostSpec]") -> "dict[str, docker.DockerClient | Unreachable]":
-    """A client for each host of a spec, or why its engine does not answer; all are asked at the same time.
+    """Connect to the hosts of a spec in parallel, and return a client or an error for each.
 
-    Without hosts, a client of LOCAL_HOST. Raises Unreachable when that one does not answer.
+    Without hosts, connect to LOCAL_HOST, and raise Unreachable if that fails.
     """
     if not hosts:
         return {LOCAL_HOST: docker_client(LOCAL_HOST)}
@@ -237,7 +238,7 @@ def clients_or_errors(hosts: "Mapping[str, HostSpec]") -> "dict[str, docker.Dock
 
 
 def _require_listener(address: str) -> None:
-    """Raises OSError soon when a machine is down; docker's client would wait as long as for an answer of the engine."""
+    """Fail fast with OSError if a tcp:// host is down. The Docker client would wait for the whole request timeout."""
     parts = urlsplit(address)
     if parts.scheme == "tcp" and parts.port:
         socket.create_connection((parts.hostname or "", parts.port), CONNECT_SECONDS).close()

@@ -28,13 +28,13 @@ class DockerEndpoint:
 
     @property
     def variables(self) -> dict[str, str]:
-        """The only settings that Python's Docker package, the `docker` command and Pulumi's provider all follow."""
+        """The endpoint as environment variables, the only form that docker-py, the CLI and Pulumi's provider all honour."""
         tls = {"DOCKER_CERT_PATH": self.certificates, "DOCKER_TLS_VERIFY": "1"} if self.certificates else {}
         return {"DOCKER_HOST": self.address, **tls}
 
 
 def chosen_endpoint() -> DockerEndpoint:
-    """Raises Unreachable when the chosen context cannot be read."""
+    """Return the endpoint that the Docker CLI would use. Raises Unreachable if its context cannot be read."""
     if address := os.environ.get("DOCKER_HOST"):
         is_verified = address.startswith("tcp://") and os.environ.get("DOCKER_TLS_VERIFY")
         return DockerEndpoint(address, os.environ.get("DOCKER_CERT_PATH") if is_verified else None)
@@ -43,7 +43,7 @@ def chosen_endpoint() -> DockerEndpoint:
 
 
 def context_endpoint(name: str) -> DockerEndpoint:
-    """Raises Unreachable when there is no such context."""
+    """Read the endpoint of a Docker context. Raises Unreachable if the context is missing or unreadable."""
     if name == DEFAULT_CONTEXT:
         return DockerEndpoint(DEFAULT_ADDRESS)
     store, key = _config_folder() / "contexts", hashlib.sha256(name.encode()).hexdigest()
@@ -58,7 +58,7 @@ def context_endpoint(name: str) -> DockerEndpoint:
 
 
 def is_context_address(address: str) -> bool:
-    """Whether one of the user's contexts leads there."""
+    """Whether one of the user's Docker contexts has this address."""
     files = glob.glob("contexts/meta/*/meta.json", root_dir=_config_folder())  # noqa: PTH207 - no error
     return any(_stored_address(_config_folder() / file) == address for file in files)
 
@@ -71,21 +71,21 @@ def _stored_address(file: Path) -> str | None:
 
 
 def is_same_address(first: str, second: str) -> bool:
-    """Links count: Docker Desktop and others link the default socket to their own."""
+    """Compare engine addresses, resolving symlinks: Docker Desktop and others link the default socket to their own."""
     if first.startswith("unix://") and second.startswith("unix://"):
         return os.path.realpath(first.removeprefix("unix://")) == os.path.realpath(second.removeprefix("unix://"))
     return first == second
 
 
 def use_docker_context() -> None:
-    """At the start of a command: settle the engine, so that a `docker context use` cannot redirect it halfway."""
+    """Pin the engine at the start of a command, so that `docker context use` cannot redirect it halfway."""
     bypass_proxy(LOOPBACK)
     with suppress(Unreachable):  # raised again when an engine is needed; `plan` and --help need none
         use_endpoint(chosen_endpoint())
 
 
 def use_endpoint(endpoint: DockerEndpoint) -> None:
-    """Make it the engine of this process, and of all that it starts from now on."""
+    """Select this engine for the current process and its future children."""
     for name in chosen_endpoint().variables:
         os.environ.pop(name, None)
     os.environ.update(endpoint.variables)
@@ -94,14 +94,14 @@ def use_endpoint(endpoint: DockerEndpoint) -> None:
 
 
 def configured_proxies(address: str) -> dict[str, str]:
-    """The variables that `proxies` in Docker's config.json has for builds and containers on an engine, in lower case."""
+    """Return the `proxies` that Docker's config.json sets for an engine, as lower-case environment variables."""
     proxies = docker_config().get("proxies") or {}
     settings = proxies.get(address) or proxies.get("default") or {}
     return {f"{kind}_proxy": value for kind in ("http", "https", "ftp", "all", "no") if (value := settings.get(f"{kind}Proxy"))}
 
 
 def docker_config() -> dict[str, Any]:
-    """The user's config.json. Like the `docker` command, this goes on without one that cannot be read."""
+    """Read the user's Docker config.json. A missing or invalid file counts as empty, as it does for the Docker CLI."""
     try:
         return dict(json.loads((_config_folder() / "config.json").read_bytes()))
     except (OSError, ValueError, TypeError) as error:

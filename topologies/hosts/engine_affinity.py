@@ -1,7 +1,7 @@
 """Keeps a stack on its Docker engine when the user's context changes. On another engine, `up` would create it again, empty.
 
-An address means something on one machine only, so the engine is recorded in the user's state folder and not in Pulumi's state.
-A record only says where to look: it counts while that engine has containers or volumes of the stack, or does not answer.
+Engine addresses are specific to a machine, so the record is in the user's state folder, not in Pulumi's state. A record is
+ignored if its engine answers and has no containers or volumes of the stack.
 """
 
 import json
@@ -37,7 +37,7 @@ log = logging.getLogger(__name__)
 
 
 def on_its_engine(stack: S) -> S:
-    """Make the stack's engine that of this process, and say so if the user has chosen another. Raises Unreachable."""
+    """Switch this process to the stack's engine, with a note if the user has selected another. Raises Unreachable."""
     _follow(stack.name, lambda: stack.owner)
     return stack
 
@@ -59,9 +59,10 @@ def difference(stack: str, own: DockerEndpoint, chosen: DockerEndpoint) -> str:
 
 
 def engine_of(stack: str, owner: Callable[[], str]) -> DockerEndpoint:
-    """The engine that has the stack; for a new stack the chosen one. `owner` may be slow, and is called only in doubt.
+    """Find the engine that hosts the stack. A new stack gets the engine that the user has selected.
 
-    Raises Unreachable when the recorded engine does not answer and the chosen one has nothing of the stack.
+    `owner` may be slow, so it is called only if there are several candidates. Raises Unreachable if the recorded engine does not
+    answer and the selected one has no objects of the stack.
     """
     chosen, records, owner = chosen_endpoint(), _records(stack), cache(owner)
     unrecorded = _unrecorded_engine(chosen)
@@ -80,13 +81,13 @@ def engine_of(stack: str, owner: Callable[[], str]) -> DockerEndpoint:
 
 
 def _unrecorded_engine(chosen: DockerEndpoint) -> DockerEndpoint:
-    """Where to look for a stack of a release up to 0.3. Those kept no record, and preferred the default socket to a context."""
+    """The engine to check for a stack without a record. Releases up to 0.3 preferred the default socket to a context."""
     is_usable = os.access(DEFAULT_ADDRESS.removeprefix("unix://"), os.W_OK)
     return DockerEndpoint(DEFAULT_ADDRESS) if is_usable and is_context_address(chosen.address) else chosen
 
 
 def _objects(endpoint: DockerEndpoint, stack: str, owner: str) -> set[str] | None:
-    """What identifies the stack's containers and volumes on an engine; None when that does not answer."""
+    """Return identifiers of the stack's containers and volumes on an engine, or None if it is unreachable."""
     labels = {"label": [f"{PROJECT}.stack={stack}", f"{PROJECT}.owner={owner}"]}
     try:
         with closing(connect(endpoint, ANSWER_SECONDS)) as client:
@@ -110,7 +111,7 @@ def record_engine(stack: str, owner: str) -> None:
 
 
 def forget_engine(stack: str, owner: str) -> None:
-    """Call it when the stack and its data are deleted."""
+    """Remove the engine record of a stack that was deleted with its data."""
     if owner in _records(stack):
         _file(stack, owner).unlink(missing_ok=True)
 
@@ -120,7 +121,7 @@ def _file(stack: str, owner: str) -> Path:
 
 
 def _records(stack: str) -> dict[str, DockerEndpoint]:
-    """By owner: stacks of different backends may have the same name."""
+    """Read the engine records by owner id: stacks in different backends may share a name."""
     pattern, records = _file(stack, "*"), {}
     for file in pattern.parent.glob(pattern.name) if os.access(pattern.parent, os.R_OK) else ():
         try:

@@ -1,4 +1,4 @@
-"""What Docker hosts lack for a stack that is spread over them, each with the command that helps."""
+"""Checks the Docker hosts of a multi-host stack, and suggests a remedy for each problem."""
 
 import json
 import time
@@ -23,16 +23,16 @@ from topologies.spec.fields.stack import HostSpec
 PURPOSE = "host-check"
 OLDEST_ENGINE = (20, 10)
 CLOCK_SECONDS = 2.0
-"""Certificates, logs and drills compare the clocks of several hosts."""
+"""Tolerated clock skew. Certificates, logs and drills compare times across hosts."""
 
 
 @dataclass(frozen=True)
 class HostFacts:
-    """What a host says about itself.
+    """Facts collected from one Docker host.
 
-    `problem` is why its engine does not answer. `swarm` is the id of the swarm that it manages, `member` its own id there.
-    `clock_seconds` is how far its clock is ahead of this machine's. `has_address`: it has the address that the spec says.
-    `blocked` is what does not reach other hosts, by their names.
+    `problem` is why its engine is unreachable. `swarm` is the id of the swarm that it manages, `member` its node id there.
+    `clock_seconds` is how far its clock is ahead of this machine's. `has_address`: it has the address given in the spec.
+    `blocked` lists the failed network probes by destination host.
     """
 
     name: str
@@ -57,7 +57,7 @@ class HostProblem:
 
 
 def read_hosts(hosts: Mapping[str, HostSpec], image: str) -> tuple[HostFacts, ...]:
-    """Ask all hosts at the same time. `image` is that of the nodes."""
+    """Collect facts from all hosts in parallel. `image` is the node image."""
     with ThreadPoolExecutor(len(hosts)) as pool:
         return tuple(pool.map(lambda name: _read(name, hosts[name], image), sorted(hosts)))
 
@@ -83,12 +83,15 @@ def _read(name: str, host: HostSpec, image: str) -> HostFacts:
 
 
 def seconds_ahead(clock: float, asked: float, answered: float) -> float:
-    """How far a clock that was read between two moments is ahead at least. Engines without a swarm leader take 20 s to answer."""
+    """The smallest skew consistent with a clock read between `asked` and `answered`.
+
+    Latency must not count as skew: an engine without a swarm leader takes 20 s to answer.
+    """
     return clock - min(max(clock, asked), answered)
 
 
 def with_network(facts: Sequence[HostFacts], hosts: Mapping[str, HostSpec], stack: str) -> tuple[HostFacts, ...]:
-    """The facts with what the hosts can send each other. Those that answer need the client image."""
+    """Probe the network between the reachable hosts, and add the results to `facts`. Needs the client image on each."""
     names = [one.name for one in facts if one.problem is None]
 
     def probe(name: str) -> dict[str, Any]:
@@ -113,13 +116,13 @@ def with_network(facts: Sequence[HostFacts], hosts: Mapping[str, HostSpec], stac
 
 
 def _connections(name: str, found: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
-    """What one host has found out, and what others have not heard from it."""
+    """Combine the ports that a host found closed with the packets that its peers did not receive from it."""
     blocked = {other: (*found[name]["closed"][other], *found[other]["missing"][name]) for other in sorted(found) if other != name}
     return {"has_address": found[name]["has_address"], "blocked": {other: what for other, what in blocked.items() if what}}
 
 
 def find_host_problems(facts: Sequence[HostFacts], plan: Plan) -> Iterator[HostProblem]:
-    """What has to change before `up` can work, or would surprise later. Pure."""
+    """Yield the problems that would make `up` fail or cause trouble later. Pure."""
     answering = [one for one in facts if one.problem is None]
     for one in facts:
         if one.problem is not None:

@@ -34,19 +34,19 @@ def _entries(*lists: str) -> list[str]:
 
 
 def bypass_proxy(machines: Iterable[str]) -> None:
-    """Exempt `machines` in this process and in all that it starts from now on."""
+    """Exempt `machines` from the proxy in this process and its future children."""
     with _changing:
         os.environ.update(bypass_variables(os.environ, machines))
 
 
 def bypass_proxy_for_engine(address: str) -> None:
-    """The `docker` command and Pulumi's provider would take the proxy to a tcp:// address. Only NO_PROXY stops them."""
+    """Exempt a tcp:// engine from the proxy. The Docker CLI and Pulumi's provider bypass it only through NO_PROXY."""
     if machine := tcp_machine(address):
         bypass_proxy([machine])
 
 
 def tcp_machine(address: str) -> str | None:
-    """The machine in the address of a Docker engine; None for a socket, ssh and an invalid address."""
+    """The host name in a Docker engine's address; None for a socket, ssh or an invalid address."""
     try:
         return urlsplit(address).hostname if address.startswith(("tcp://", "http://", "https://")) else None
     except ValueError:

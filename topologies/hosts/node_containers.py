@@ -16,17 +16,17 @@ from topologies.hosts.stack_engines import StackEngines
 from topologies.stack.inventory import Inventory, NodeEntry
 
 ANSWER_SECONDS = 60
-"""Time limit for an answer of the engine, in addition to the time that a node may take to stop."""
+"""Timeout for a Docker request, on top of the node's stop timeout."""
 LOG_LINES = 3
 FAILED_STARTS = 3
 SHORT_RUN_SECONDS = 10.0
-"""Docker itself takes a container that ran longer for one that works."""
+"""Docker's own threshold for a successful container start."""
 LONGEST_SAMPLE_SECONDS = 60.0
 DATA = "/data"
 END = "-- end --"
 TRIES = 3
 WAITS_FOR_A_PERSON = "; or create /data/start-anyway to give that data up"
-"""How the log of a node ends that would destroy data if it started (topologies/node/role.sh)."""
+"""End of the log of a node that refuses to start because it would destroy data (topologies/node/role.sh)."""
 _FATAL = "FATAL CONFIG FILE ERROR"
 
 
@@ -69,7 +69,7 @@ class Containers:
         return deployed_image_id(self._engines.of(node), self.inventory)
 
     def processor_share(self, node: NodeEntry) -> float | None:
-        """Processor seconds per second that a node uses, measured for about a second; None when it does not run."""
+        """A node's CPU usage in cores, sampled for about a second; None if it is not running."""
         found = self.inspect(node)
         if found is None or not found["State"]["Running"]:
             return None
@@ -80,14 +80,14 @@ class Containers:
         return share_of(sample)
 
     def has_run_for_long(self, node: NodeEntry) -> bool:
-        """Whether a node runs, and not only for a moment between two failed starts."""
+        """Whether a node has been up for more than SHORT_RUN_SECONDS, which rules out a restart loop."""
         found = self.inspect(node)
         if found is None or not found["State"]["Running"] or found["State"]["Restarting"]:
             return False
         return uptime_seconds(self._engines.of(node), found["State"]) > SHORT_RUN_SECONDS
 
     def restart(self, node: NodeEntry, patience_seconds: int | None = None) -> None:
-        """Stop the node and start it again. It may take `patience_seconds` to stop, by default as declared."""
+        """Restart a node. `patience_seconds` overrides the declared stop timeout."""
         try:
             patience = self._stop_seconds if patience_seconds is None else patience_seconds
             self._engines.of(node).api.restart(node.container, timeout=patience)
@@ -99,7 +99,7 @@ class Containers:
             raise CheckFailed(f"{node.container} cannot be restarted: {error.explanation or error}") from None
 
     def start(self, nodes: Iterable[NodeEntry]) -> None:
-        """Start nodes that do not run, all at the same time."""
+        """Start stopped nodes in parallel."""
         self._each(nodes, lambda api, name: api.start(name))
 
     def kill(self, nodes: Iterable[NodeEntry]) -> None:
@@ -184,9 +184,9 @@ class Containers:
             list(pool.map(one, nodes))
 
     def gave_up(self, nodes: Iterable[NodeEntry]) -> str | None:
-        """Why one of `nodes`, which do not answer, cannot start.
+        """Return why one of these unreachable nodes cannot start, or None if they all still may.
 
-        It ended several times, the last time soon after its start; or it waits for a person to choose between two states.
+        A node cannot start if it has exited, is in a restart loop, or waits for an operator's decision.
         """
         for node in nodes:
             found = self.inspect(node)
@@ -195,7 +195,7 @@ class Containers:
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS
-            # Elsewhere a failover may still come and end the wait.
+            # In other topologies, a failover may still end the wait.
             decides = self.inventory.topology == "replication" and state["Running"]
             if failed or state["Status"] == "exited" or (decides and WAITS_FOR_A_PERSON in self._log(node, 1)):
                 return f"{node.name} does not start: {self.last_words(node)}"
@@ -225,7 +225,7 @@ def like(found: Mapping[str, Any], pattern: NodeEntry, node: NodeEntry, network:
     old, host = found["Config"], found["HostConfig"]
 
     def renamed(arguments: Sequence[str] | None) -> list[str]:
-        """Arguments with the node's own name where they end in that of the pattern, as paths to its files do."""
+        """Replace the pattern's node name with the new node's at the end of path arguments."""
         return [
             text.removesuffix(pattern.name) + node.name if text.endswith(f"/{pattern.name}") else text for text in arguments or ()
         ]
@@ -263,7 +263,7 @@ def ran_seconds(state: Mapping[str, Any]) -> float:
 
 
 def share_of(sample: Mapping[str, Any]) -> float | None:
-    """Processor seconds per second between the two samples in an answer of `docker stats`; None when it has only one. Pure."""
+    """CPU usage in cores between the two samples of a `docker stats` response; None if it has only one. Pure."""
     try:
         used = sample["cpu_stats"]["cpu_usage"]["total_usage"] - sample["precpu_stats"]["cpu_usage"]["total_usage"]
         seconds = (datetime.fromisoformat(sample["read"]) - datetime.fromisoformat(sample["preread"])).total_seconds()

@@ -10,11 +10,11 @@ from topologies.plan.nodes import Plan, PlannedNode
 
 HEALTH_SECONDS = 10
 CHECKS_PER_SECOND = 1
-"""Most health checks on one Docker host. Each starts a process in a container and takes some 0.15 s of CPU time."""
+"""Maximum health check rate per Docker host. Each check starts a process in a container and takes about 0.15 s of CPU time."""
 
 
 def node_description(plan: Plan, node: PlannedNode) -> ContainerDescription:
-    """The node needs the plan's network, and its files on the plan's configuration volume."""
+    """Describe a node's container. The plan's network and configuration volume must be ready before it starts."""
     limits = plan.spec.limits
     nodes_on_host = len(plan.on_host(node.docker_host).nodes)
     interval = max(HEALTH_SECONDS, -(-nodes_on_host // CHECKS_PER_SECOND))

@@ -1,4 +1,4 @@
-"""Keeps an older copy of Pulumi's state from undoing what runs, and brings such a state up to date from the Docker hosts."""
+"""Detects an outdated Pulumi state, which would roll back a running stack, and updates it from the copies on the hosts."""
 
 import sys
 from collections.abc import Iterable, Mapping, Sequence
@@ -30,14 +30,14 @@ class OlderState(CheckFailed):
 
 
 class StateGuard:
-    """Compares the state in `home` with the copies on `engines`: those of the stack's Docker hosts that answer."""
+    """Compares the Pulumi state in `home` with the copies on `engines`, the stack's reachable Docker hosts."""
 
     def __init__(self, home: PulumiStack, stack: str, owner: str, engines: Iterable[docker.DockerClient]) -> None:
         self._home, self._stack, self._owner, self._engines = home, stack, owner, tuple(engines)
 
     @classmethod
     def of(cls, stack: Stack, owner: str | None = None) -> "StateGuard":
-        """The spec may know hosts and addresses that an older state does not."""
+        """Create a guard for a stack. Hosts come from the spec too, because an outdated state may lack some."""
         deployed = deployed_spec(_export(stack.home), stack.name)
         hosts = dict(deployed.hosts) if deployed else {}
         if hosts or not deployed:
@@ -47,7 +47,7 @@ class StateGuard:
         return cls(stack.home, stack.name, owner or stack.owner, answering_engines(present))
 
     def require_current(self, change: str = "") -> Generation:
-        """Returns the generation for an update that deploys `change`. Raises OlderState."""
+        """Raise OlderState if the state is outdated; otherwise return the generation for an update that deploys `change`."""
         hosts, copies, local = self._look()
         if not self._is_older(hosts, copies, local):
             return local.generation.following([copy.generation for copy in copies], change)
@@ -59,7 +59,10 @@ class StateGuard:
         )
 
     def catch_up(self) -> StateCopy | None:
-        """Replace an older state with the newest copy, and return that. Raises OlderState when no copy fits the nodes."""
+        """Replace an outdated state with the newest copy. Returns that copy, or None if the state is current.
+
+        Raises OlderState if there is no copy, or the newest has revoked passwords.
+        """
         hosts, copies, local = self._look()
         if not self._is_older(hosts, copies, local):
             return None
@@ -70,7 +73,7 @@ class StateGuard:
         return newest
 
     def save(self) -> None:
-        """After an update, even a failed one: give the state to each host whose copy is outdated.
+        """Write the state to each host whose copy differs. Call it after every update, even a failed one.
 
         A failure is only a warning, because the update has happened.
         """
@@ -85,13 +88,16 @@ class StateGuard:
             print(f"warning: stack {self._stack} has no copy of its current state until the next `up`: {error}", file=sys.stderr)
 
     def save_beside_data(self) -> None:
-        """Before the stack goes down."""
+        """Write the state to a data volume on each host, where it survives `down`."""
         hosts, _, local = self._look()
         for host in hosts:
             host.write(local, beside_data=True)
 
     def _look(self) -> tuple[list[StateOnHost], list[StateCopy], StateCopy]:
-        """The hosts are read first: an update that ends meanwhile must not make the state look older."""
+        """Return the hosts, their copies (oldest first) and the local state.
+
+        The hosts are read first, so that a concurrent update cannot make the local state look outdated.
+        """
         hosts = [StateOnHost(client, self._stack, self._owner) for client in self._engines]
         copies = sorted((host.copy for host in hosts if host.copy), key=lambda copy: (copy.generation.number, copy.written))
         return hosts, copies, StateCopy.of(_export(self._home), self._stack)
@@ -105,11 +111,14 @@ class StateGuard:
             return True
         try:
             return bool(hosts) and self._has_revoked_passwords(hosts, self._home.state)
-        except NoPassphrase:  # it was typed at Pulumi's prompt, so the generation alone decides
+        except NoPassphrase:  # the passphrase was typed at Pulumi's prompt, so only generations can be compared
             return False
 
     def _is_empty_state_older(self, hosts: Sequence[StateOnHost], copies: Sequence[StateCopy]) -> bool:
-        """Whoever has given up the passphrase, or the record of a stack that is down, starts again with new passwords."""
+        """Whether a state without resources is outdated, rather than a deliberate fresh start.
+
+        A user who has discarded the passphrase, or the record of a stack that is down, starts again with new passwords.
+        """
         record = read_record(self._home, self._stack) if _export(self._home) else None
         if record and record.generation:
             return Generation.parse(record.generation).is_behind([copy.generation for copy in copies])
@@ -119,7 +128,10 @@ class StateGuard:
         )
 
     def _has_revoked_passwords(self, hosts: Sequence[StateOnHost], decrypted: State) -> bool:
-        """Tells an older state without any copy, and the state of a former stack with the same name."""
+        """Whether the state holds a password that the hosts' ACL files no longer accept.
+
+        This detects an outdated state even if the hosts have no copy, and the state of a former stack with the same name.
+        """
         resources = own_resources(decrypted, self._stack)
         if not outputs_of(resources, CONVERGENCE_TYPE):  # its passwords may not have reached the hosts yet
             return False
@@ -138,20 +150,20 @@ class StateGuard:
 
 
 def require_current_state(stack: Stack) -> None:
-    """Raises OlderState. Saved outputs have no state to compare."""
+    """Raise OlderState if Pulumi's state is outdated. A stack opened from saved outputs has no state to check."""
     if not isinstance(stack, SavedStack):
         StateGuard.of(stack).require_current()
 
 
 def current_access(stack: Stack) -> DeployedAccess:
-    """For commands that change servers: an older inventory may lack nodes. Raises OlderState."""
+    """Return the access for a command that changes servers. Raises OlderState, because an outdated inventory may lack nodes."""
     access = stack.access()
     require_current_state(stack)
     return access
 
 
 def answering_engines(hosts: Mapping[str, HostSpec]) -> list[docker.DockerClient]:
-    """Nothing can be changed on the others, and whoever needs them reports them."""
+    """Connect to the reachable hosts. The others cannot be changed, and the code that needs them reports the error."""
     try:
         return [client for client in clients_or_errors(hosts).values() if not isinstance(client, Unreachable)]
     except Unreachable:

@@ -1,6 +1,6 @@
 """Reads and writes the copy of Pulumi's state on one Docker host of a stack.
 
-It lies on the configuration volume. That goes with the stack, so `down` leaves a copy on a data volume.
+The copy is on the configuration volume. `down` removes that volume, so it first leaves a copy on a data volume.
 """
 
 import logging
@@ -28,7 +28,7 @@ ROOT_ONLY = 0o400
 
 
 class StateOnHost:
-    """One look at a host: what was read is kept."""
+    """The state copy and the ACL file on one host. Reads are cached."""
 
     def __init__(self, client: docker.DockerClient, stack: str, owner: str) -> None:
         self._client, self._stack = client, stack
@@ -73,7 +73,7 @@ class StateOnHost:
 
     @contextmanager
     def _mounted(self, volume: str) -> Iterator[Container]:
-        """A container with the volume at CONFIG. The carrier is one already, which saves creating another."""
+        """Yield a container with the volume mounted at CONFIG, reusing the carrier container if possible."""
         carriers = [container for container in self._containers if f"/redis-{self._stack}-carrier" in container["Names"]]
         if carriers and volume == self._config:
             yield self._client.containers.prepare_model(carriers[0])

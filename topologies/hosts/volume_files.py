@@ -19,9 +19,9 @@ VOLUME_READER = "volume-reader"
 """Purpose of the containers that this module creates."""
 FOLDER = "/volumes"
 VOLUMES_AT_ONCE = 8
-"""Volumes that share such a container. Creating one takes long, but Docker mounts all of its volumes again for every file."""
+"""Volumes per reader container. Creating a container is slow, but Docker remounts all its volumes for every file read."""
 LEFT = "left the stack\n"
-"""In place of the identity; see `left_volumes.py`."""
+"""Replaces the content of the identity file when a node has left; see `left_volumes.py`."""
 
 
 def read_file(client: docker.DockerClient, stack: str, volume: str, image: str, path: str) -> str | None:
@@ -104,10 +104,7 @@ def with_existing_nodes(client: docker.DockerClient, state: EngineState, plan: P
 
 
 def parse_identity(text: str | None) -> dict[str, str]:
-    """The key=value lines that the start script writes into a data volume; empty for a volume that was never used.
-
-    So it is for one whose node has left.
-    """
+    """Parse the key=value lines of a data volume's identity file. Empty if the volume is unused or its node has left."""
     return dict(line.split("=", 1) for line in (text or "").splitlines() if "=" in line)
 
 

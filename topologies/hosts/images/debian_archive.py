@@ -64,7 +64,7 @@ def download_index(mirror: str, suite: str, architecture: str) -> dict[str, byte
     if not listed:
         raise Unreachable(f"{without_logins(mirror)} lists no packages of {suite}; DEBIAN_MIRROR names another archive")
     digest, name = next((entry for entry in listed if entry[1].endswith("xz")), listed[0])
-    try:  # under its name, a cache may still have the previous list
+    try:  # by hash first: a cache may serve a stale list under the plain name
         packages = download(f"{mirror}/{folder}/{binaries}/by-hash/SHA256/{digest}")
     except Unreachable:
         packages = download(f"{mirror}/{folder}/{binaries}/{name}")

@@ -18,7 +18,7 @@ from topologies.hosts.images.debian_archive import DOWNLOADS_AT_ONCE, download, 
 
 PACKAGES_FOLDER = "bootstrap"
 WANTED = ("apt", "mawk")
-"""Besides the essential packages. Those need some awk, and leave open which."""
+"""Installed in addition to the essential packages, which need an awk but do not name one."""
 MERGED_FOLDERS = ("bin", "sbin", "lib", "lib64")
 
 Package = Mapping[str, str]
@@ -56,7 +56,10 @@ def base_packages(index: str) -> list[Package]:
 
 
 def _relations(package: Package, fields: Iterable[str]) -> Iterator[list[str]]:
-    """`a (>= 1) | b:any, c` as [a, b] and [c]."""
+    """Parse dependency fields: `a (>= 1)
+
+    b:any, c` yields [a, b] and [c].
+    """
     for relation in filter(None, ",".join(package.get(field, "") for field in fields).split(",")):
         yield [re.split(r"[ :(]", alternative.strip())[0] for alternative in relation.split("|")]
 
@@ -69,7 +72,7 @@ def _download_package(mirror: str, package: Package) -> bytes:
 
 
 def _unpack(package: bytes, root: tarfile.TarFile, written: set[str]) -> None:
-    """Packages share folders, and Docker refuses an archive that has a path twice."""
+    """Add a package's files to `root`, skipping paths already written: Docker rejects an archive with duplicates."""
     with tarfile.open(fileobj=io.BytesIO(_data_member(package))) as files:
         for entry in files:
             if (path := os.path.normpath(entry.name)) not in written:

@@ -1,4 +1,4 @@
-"""What pulls and downloads share: the user's proxy, and retries of temporary failures."""
+"""Proxy settings and retries for image pulls and downloads."""
 
 import os
 import re
@@ -24,12 +24,12 @@ TEMPORARY = re.compile(
 
 
 def is_temporary(reason: str) -> bool:
-    """False for an unknown host, a refused connection or login, and a missing image. Pure."""
+    """Whether an error is worth a retry. An unknown host, a refused connection or login, and a missing image are not. Pure."""
     return TEMPORARY.search(reason) is not None
 
 
 def with_retries(attempt: Callable[[], T], report: Report) -> T:
-    """Repeat `attempt` while it raises a temporary Unreachable: at least once, however long the first attempt took."""
+    """Retry `attempt` on a temporary Unreachable. The retry period starts at the first failure, so a slow one is retried too."""
     wait = None
     while True:
         try:
@@ -45,11 +45,11 @@ def with_retries(attempt: Callable[[], T], report: Report) -> T:
 
 
 def proxy_variables() -> dict[str, str]:
-    """What downloads add to the environment: if that has no proxy, the one which `docker build` would use."""
+    """Proxy variables from Docker's config.json, for downloads. Empty if the environment already sets a proxy."""
     configured = {} if has_proxy(os.environ) else configured_proxies(address_of())
     return {name: value.replace("host.docker.internal", "127.0.0.1") for name, value in configured.items()}
 
 
 def without_logins(text: str) -> str:
-    """A text without the user names and passwords in its URLs."""
+    """Strip user names and passwords from the URLs in a text."""
     return re.sub(r"(?<=://)[^/\s]*@", "", text)

@@ -1,6 +1,6 @@
-"""Settles what a spec leaves open about its engine: version, image and modules.
+"""Resolves the engine version, image and modules that a spec leaves unspecified.
 
-A new stack gets the best that can be had. One that has run keeps what its nodes have recorded on their volumes.
+A new stack gets the best available. An existing one keeps what its nodes have recorded on their volumes.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,7 +27,7 @@ from topologies.spec.search_module import search_notes
 
 @dataclass(frozen=True)
 class FormerEngine:
-    """What the nodes of a stack ran last."""
+    """The engine that a stack's nodes last ran."""
 
     release: Release
     image: str
@@ -37,9 +37,9 @@ class FormerEngine:
 def with_engine(
     spec: Spec, stack: str, clients: Mapping[str, Any], report: Report = to_stderr, former: FormerEngine | None = None
 ) -> Spec:
-    """The spec with its engine settled, and the image on the engines of `clients`, which are by host. Without `former` it is new.
+    """Return the spec with its engine resolved, and provide the image on every host in `clients`.
 
-    Raises Unreachable when there is no image, and InvalidInput when that does not fit the spec.
+    `former` is None for a new stack. Raises Unreachable if no image is available, InvalidInput if it does not fit the spec.
     """
     declared = spec.engine
     where = list(clients.values()), [spec.hosts[name].docker for name in clients if name in spec.hosts]
@@ -86,7 +86,7 @@ def settled_modules(
 
 
 def _bundled(name: str, image: str, facts: ImageFacts) -> str:
-    """`json` is rejson.so in one image and libjson.so in another."""
+    """Find a bundled module's path by its short name: `json` is rejson.so in one image and libjson.so in another."""
     matching = [path for path in facts.modules if _stem(path).endswith(_stem(name))]
     if len(matching) != 1:
         has = f"use {listed(map(_stem, facts.modules))}" if facts.modules else "use an official image of Redis 8"
@@ -120,7 +120,7 @@ def _require_former_modules(stack: str, former: FormerEngine, modules: Sequence[
 
 
 def notes(declared: EngineSpec, engine: EngineSpec, facts: ImageFacts) -> Iterator[str]:
-    """Pure but for the date."""
+    """Yield notes on a version mismatch, the version's support status and unused modules. Depends on today's date."""
     if not declared.allows(engine.version) or ("name" in declared.model_fields_set and declared.name != engine.name):
         yield f"the image {engine.image} contains {facts.release}, and that counts; correct engine.name and engine.version"
     yield from version_notes(engine.name, engine.version)
@@ -135,7 +135,10 @@ def notes(declared: EngineSpec, engine: EngineSpec, facts: ImageFacts) -> Iterat
 def former_engine(
     spec: Spec, stack: str, clients: Mapping[str, Any], states: Sequence[EngineState], report: Report = to_stderr
 ) -> FormerEngine | None:
-    """None when no node of the stack has left data. Running nodes count before stopped ones, then the newest version."""
+    """Read the engine that the stack last ran from its volumes; None if no node has left data.
+
+    Running nodes take precedence over stopped ones. Among them, the newest version wins.
+    """
     for is_running in (True, False):
         identities = [
             identity
@@ -149,7 +152,7 @@ def former_engine(
 
 
 def recorded_engine(declared_name: str, identities: Sequence[Mapping[str, str]], stack: str, state: EngineState) -> FormerEngine:
-    """What the identities on a stack's volumes say. Earlier releases recorded no image and no modules. Pure."""
+    """Derive the former engine from the volumes' identity files. Earlier releases recorded no image or modules. Pure."""
 
     def release_of(identity: Mapping[str, str]) -> Release:
         name = identity.get("engine") or declared_name
@@ -161,7 +164,10 @@ def recorded_engine(declared_name: str, identities: Sequence[Mapping[str, str]],
 
 
 def _unrecorded_image(server: Release, stack: str, state: EngineState) -> str:
-    """Earlier releases used the built image, and in other Pulumi programs the official one where that was missing."""
+    """Infer the image of a stack whose volumes do not record one.
+
+    Earlier releases used the built image. In a user's Pulumi program, they fell back to the official one.
+    """
     official, built = official_image(server), built_image(server)
     if nodes := [found for found in state.containers if stack_of(found.labels) == stack and _holds_data(found.labels)]:
         is_official = all(found.image_id == state.images.get(official) or KIND_LABEL not in found.labels for found in nodes)
@@ -175,7 +181,7 @@ def _holds_data(labels: Mapping[str, str]) -> bool:
 
 
 def _data_volumes(stack: str, state: EngineState) -> list[str]:
-    """Also those without labels, which the stack adopts by their names."""
+    """The stack's data volumes, including unlabelled ones that it adopts by name."""
     return [
         volume.name
         for volume in state.volumes
@@ -184,7 +190,7 @@ def _data_volumes(stack: str, state: EngineState) -> list[str]:
 
 
 def _running_volumes(stack: str, state: EngineState) -> list[str]:
-    """That of one node for each image and set of modules, so that a large stack costs no more than a small one."""
+    """One running node's volume per combination of image and modules, so that the cost does not grow with the stack."""
     volumes = _data_volumes(stack, state)
     kinds = {
         (found.image_id, found.labels.get(MODULES_LABEL)): volume
@@ -197,7 +203,7 @@ def _running_volumes(stack: str, state: EngineState) -> list[str]:
 def _identities(
     spec: Spec, stack: str, client: Any, state: EngineState, volumes: Sequence[str], report: Report
 ) -> list[dict[str, str]]:
-    """Of those volumes that a server has used. Reading them takes an image, any image."""
+    """Read the identity files of the volumes that a server has used. Any image will do for the reader container."""
     image = next(iter(sorted(state.images, key=lambda name: BUILT_REPOSITORY not in name)), None) or spec.engine.image
     if image is None:
         image, _ = obtain_first(candidates_of(candidate_releases(spec.engine)), [client], (), report)

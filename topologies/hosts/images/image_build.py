@@ -42,7 +42,7 @@ MACHINES = {"amd64": ("x86_64", "linux-64"), "arm64": ("aarch64", "linux-aarch64
 """Docker's and Debian's name of an architecture -> pip's and conda's."""
 SUITE_GLIBC = "2.41"
 SERVER_UID = 999
-"""That of the official images, so that either kind of image reads the volumes of the other."""
+"""The uid in the official images, so that built and official images can read each other's volumes."""
 LAST_LINES = 4
 APT_SETTINGS = {
     "Dir::Etc::SourceList": "/build/sources.list",
@@ -84,7 +84,7 @@ def build(client: Any, recipe: Recipe, base: str | None) -> str:
 
 
 def _prepare_apt(folder: Path, suite: str, architecture: str) -> None:
-    """Give apt a local copy of the archive, so far without packages."""
+    """Set up a local apt archive that holds only the indexes. Packages are added on demand."""
     archive, sources = find_archive(), []
     for name, mirror in archive.mirrors_of(suite).items():
         sources.append(f"deb copy:/build/{name} {name} main\n")
@@ -199,7 +199,10 @@ def _install(client: Any, recipe: Recipe, base: str, folder: Path) -> str:
 
 
 def give_data_folder_to_server(file: IO[bytes]) -> None:
-    """Change the entry of /data in an archive: a new volume takes its owner. In the container, a tmpfs has covered the folder."""
+    """Make the server's uid own /data in an image archive, because new volumes inherit that owner.
+
+    The build script cannot do it: a tmpfs hides the folder in its container.
+    """
     file.seek(0)
     with tarfile.open(fileobj=file) as archive:
         found = next(entry for entry in archive if os.path.normpath(entry.name) == "data")
@@ -211,7 +214,7 @@ def give_data_folder_to_server(file: IO[bytes]) -> None:
 
 def _as_archive(folder: Path) -> bytes:
     def public(entry: tarfile.TarInfo) -> tarfile.TarInfo:
-        """Whatever this user's id and umask are."""
+        """Make the entry root-owned and world-readable, regardless of the user's uid and umask."""
         entry.uid = entry.gid = 0
         entry.mode = 0o755 if entry.mode & 0o100 else 0o644
         return entry

@@ -21,9 +21,10 @@ def candidates_of(releases: Iterable[Release]) -> list[Candidate]:
 
 
 def obtain(image: str, clients: Sequence[Any], addresses: Sequence[str], report: Report) -> ImageFacts:
-    """Provide an image on the engines of `clients`, and ask it what it is. `addresses` are theirs; none for a single engine.
+    """Provide an image on the engines of `clients`, and return its facts.
 
-    Raises Unreachable, or InvalidInput for an image that nodes cannot run.
+    `addresses` are those engines' addresses; empty for a single engine. Raises Unreachable, or InvalidInput for an image that
+    nodes cannot run.
     """
     if addresses:
         provide_on_hosts(addresses, image, report)
@@ -41,9 +42,9 @@ def obtain(image: str, clients: Sequence[Any], addresses: Sequence[str], report:
 def obtain_first(
     candidates: Sequence[Candidate], clients: Sequence[Any], addresses: Sequence[str], report: Report, for_stack: bool = False
 ) -> tuple[str, ImageFacts]:
-    """The first image that can be had. Raises Unreachable with the reason for each.
+    """Provide the first available image. If there is none, raises Unreachable with the reason for each.
 
-    A stack keeps its version, so `for_stack` a temporary failure never leads to another one.
+    With `for_stack`, a temporary failure never falls back to another version, because a stack keeps its version.
     """
     reasons: dict[Release, list[str]] = {}
     for server, image in candidates:
@@ -71,7 +72,7 @@ def obtain_first(
 
 
 def _require_lasting(reasons: Mapping[Release, Sequence[str]], others: Sequence[Release]) -> None:
-    """Raises Unreachable if a failure may pass. It suggests a version that needs neither a registry nor micromamba."""
+    """Raise Unreachable if any failure is temporary, preferably suggesting a version that needs no registry or micromamba."""
     fallback = next((other for other in others if other.debian_suite), others[0])
     for wanted, failures in reasons.items():
         if temporary := next(filter(is_temporary, failures), None):
@@ -82,9 +83,9 @@ def _require_lasting(reasons: Mapping[Release, Sequence[str]], others: Sequence[
 
 
 def engine_for(client: Any, name: str, version: str, report: Report = to_stderr) -> Engine:
-    """A server that reads the data of another: of its version, else of a later tested one, with its image's modules.
+    """Provide an engine that can read data of this version: the same version, else a later tested one.
 
-    Raises Unreachable.
+    It loads all modules of its image. Raises Unreachable.
     """
     later = [tested for tested in reversed(tested_versions(name)) if version_key(tested) > version_key(version)]
     own = [release(name, version)] if version_key(version) >= version_key(tested_versions(name)[-1]) else []

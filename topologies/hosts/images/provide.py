@@ -27,7 +27,7 @@ log = logging.getLogger(__name__)
 
 
 def to_stderr(line: str) -> None:
-    """Standard output may be JSON for a program."""
+    """Report on stderr, because stdout may carry JSON."""
     print(line, file=sys.stderr, flush=True)
 
 
@@ -169,7 +169,7 @@ def _first_with(hosts: Iterable[str], image: str) -> str | None:
 
 
 def _copy(source: str, target: str, image: str, report: Report) -> None:
-    """Ids differ between image stores, so layers tell whether the target has this image."""
+    """Copy an image unless the target has the same layers. Ids cannot be compared: they differ between image stores."""
     giver: Any = docker_client(source)
     taker: Any = docker_client(target)
     present = inspect_image(taker, image)
