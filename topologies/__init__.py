@@ -31,7 +31,7 @@ _MODULES = {
     "MappedCluster": "topologies.servers.cluster_client",
 }
 
-if not TYPE_CHECKING:  # a type checker would accept every misspelled name
+if not TYPE_CHECKING:  # with __getattr__, a type checker would accept every misspelled name
 
     def __getattr__(name: str) -> object:
         if name in _MODULES:

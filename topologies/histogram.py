@@ -9,7 +9,6 @@ _WIDTH = log(1.02)
 
 
 def bucket_of(seconds: float) -> int:
-    """The bucket of a latency."""
     return int(log(seconds / SMALLEST) / _WIDTH) if seconds > SMALLEST else 0
 
 
@@ -27,7 +26,7 @@ def added(histograms: Iterable[Mapping[str, int]]) -> Counter[int]:
 
 
 def percentile(histogram: Mapping[int, int], part: float) -> float:
-    """The latency in seconds within which this part of all requests was done; 0 without requests."""
+    """The latency in seconds at quantile `part` (0 to 1); 0 for an empty histogram."""
     wanted, seen = part * sum(histogram.values()), 0
     for bucket in sorted(histogram):
         seen += histogram[bucket]

@@ -1,7 +1,7 @@
-"""Pulumi's dynamic providers: what runs when a password, a gate, the convergence or a restoration is created or updated.
+"""Pulumi's dynamic providers: passwords, certificates, files, gates, convergence, restore and monitoring.
 
-The state of every stack has references to these classes, so their names and this path stay. The functions import what they need:
-the Pulumi program imports this module, too, and would load the Redis client for nothing.
+Every stack's state refers to these classes, so their names and this module's path must not change. Imports are local because the
+Pulumi program loads this module too, and rarely needs the Redis client.
 """
 
 import gc
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 _not_in_state: dict[str, Any] = {}
-"""Inputs that Pulumi does not keep, by a digest that it does; only while Pulumi runs."""
+"""Inputs kept out of Pulumi's state, keyed by a digest that is in it. They last for one Pulumi run."""
 
 
 class _Provider(ResourceProvider):
@@ -35,11 +35,11 @@ class _Provider(ResourceProvider):
 class CredentialsProvider(_Provider):
     """Passwords by user; see `security/password_generations.py`. New users get a password, the others keep theirs.
 
-    Inputs: `users`, and `rotation` with the generation and the phase of users whose password was rotated. By the name of the
-    `stack`, and by `docker_hosts` (on several hosts: where each node runs) it refuses changes that would leave the data behind;
-    by `agent_engine` (on several hosts: the Docker engine of the backup agent) it refuses a second agent. By the
-    `settings` of a checkout it refuses an update that would undo what another clone has deployed. A new resource goes on from
-    the `kept` (secret) outputs of the one that was destroyed. `spec` and `generation` are only stored.
+    Inputs: `users`, and `rotation` with the generation and phase of each rotated password. A new resource starts from `kept`
+    (secret), the outputs of the destroyed one. `spec` and `generation` are only stored.
+
+    `check` also rejects unsafe updates: a change of `stack` or `docker_hosts` that would leave the data behind, an `agent_engine`
+    that would start a second backup agent, and `settings` that would undo what another clone has deployed.
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
@@ -63,8 +63,8 @@ class CredentialsProvider(_Provider):
 
 
 def _load_early() -> None:
-    """Load what the next resources need while Docker is at work: the convergence takes most of a second."""
-    gc.set_threshold(50_000)  # at the default, collecting takes a sixth of that
+    """Preload the modules of later resources while Docker is busy. Importing the convergence takes most of a second."""
+    gc.set_threshold(50_000)  # with the default, garbage collection takes a sixth of the import time
     for module in ("topologies.hosts.copy_to_volume", "topologies.converge.scaling"):
         importlib.import_module(module)
 
@@ -99,7 +99,7 @@ def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
 
 
 def _moved(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
-    """Why nodes cannot run where they are planned: the network of one engine is another one than that of several hosts."""
+    """The error for a change between one engine and several hosts, which use different networks; otherwise None."""
     if bool(olds.get("docker_hosts")) == bool(news.get("docker_hosts")):
         return None
     return (
@@ -109,7 +109,7 @@ def _moved(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
 
 
 def _renamed(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
-    """Why a stack keeps its name. Stacks of earlier releases have none here until their next update."""
+    """The error for a renamed stack; otherwise None. Stacks of earlier releases have no recorded name until their next update."""
     before, now = olds.get("stack"), news.get("stack")
     if before is None or before == now:
         return None
@@ -225,7 +225,7 @@ class ConvergenceProvider(_Provider):
 
 
 class PrimaryProvider(_Provider):
-    """The `node` of a plain replication that its URL leads to; see `converge/hand_back.py`.
+    """Tracks the `node` that the URL of a plain replication points to; see `converge/hand_back.py`.
 
     Inputs: `stack` (secret), JSON with `inventory` and `credentials`; the names of the data `nodes`, and the ids of their
     `containers`. A primary hands over when its container is replaced, and gets its role back here. Other changes of primary are
@@ -288,9 +288,9 @@ class RestorationProvider(_Provider):
 
 
 class MonitoringProvider(_Provider):
-    """Has the monitoring container watch the stack; see `monitoring/shared_container.py`.
+    """Registers the stack for monitoring; see `monitoring/shared_container.py`.
 
-    Inputs: `stack`, and `registration` (secret), which is what the container has to know of it, as JSON.
+    Inputs: `stack`, and `registration` (secret), the JSON that the monitoring container needs.
     """
 
     def create(self, props: dict[str, Any]) -> CreateResult:
@@ -349,10 +349,7 @@ def _shards(props: dict[str, Any]) -> int | None:
 
 
 def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
-    """The change of topology: nodes that leave, and whether the number of shards changes, also by an interrupted update.
-
-    And whether nodes trust other certificates.
-    """
+    """Derive the Change from the old and new inputs, including one that an interrupted update left unfinished."""
     from topologies.converge.leaving_nodes import Change  # noqa: PLC0415
     from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
 

@@ -1,7 +1,7 @@
 """The part of the `time` module that a sandbox uses, unaffected by freezegun and time-machine.
 
-A sandbox runs in the process of a user's tests, which may fake the time, while its servers live in real time. With a fake clock,
-certificates would seem invalid and deadlines would pass at once or never. The test's own clock is left as it is.
+A sandbox runs inside a user's test process, which may fake the clock, while its servers use real time. With a fake clock,
+certificates would seem invalid and deadlines would expire at once or never. The test's own clock is not changed.
 """
 
 import sys

@@ -110,7 +110,7 @@ def decide(
 
 
 def describe(switch: Switch, topology: Topology) -> str:
-    """What is going to happen. Sentinels choose the successor themselves, unless the user has named one."""
+    """Describe a switch in one line. Sentinels choose the successor unless the user has named one."""
     by_sentinels = topology == "sentinel" and not switch.named
     successor = "the replica that the sentinels choose" if by_sentinels else switch.to.name
     return f"shard {switch.shard}: {switch.old.name if switch.old else 'nobody'} -> {successor}"
@@ -298,9 +298,10 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
 
 
 def _sentinels_to_ask(fleet: Fleet, inventory: Inventory, switch: Switch) -> list[NodeEntry]:
-    """Sentinels that answer; with a named successor those that know its priority.
+    """The reachable sentinels; with a named successor, only those that know its priority.
 
-    The last one first: the sentinel that leads a failover is the last to name the new primary, and clients ask the first one.
+    They are in reverse order, because clients ask the first sentinel, and a failover's leader is the last to report the new
+    primary.
     """
     if not switch.named:
         return [sentinel for sentinel in reversed(inventory.sentinels) if _answers(fleet, sentinel)]
@@ -346,7 +347,7 @@ def _info_ages(replies: Reply) -> list[int]:
 
 
 def info_moment(ages: Sequence[int]) -> tuple[int, bool]:
-    """The period that the sentinel should have, in milliseconds, and whether to ask it for a failover now."""
+    """Return the INFO period to set on the sentinel, in milliseconds, and whether to request the failover now."""
     if not ages:
         return INFO_MS, False
     if max(ages) - min(ages) > TOGETHER_MS:
@@ -410,7 +411,10 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
 
 
 def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: NodeEntry) -> None:
-    """A failure is only logged: `new` has been promoted, so the old primary must be demoted in any case."""
+    """Move the endpoints off the old primary in a planned switchover.
+
+    A failure is only logged: `new` has been promoted, so the old primary must be demoted in any case.
+    """
     if not inventory.endpoints or switch.old is None or switch.takeover:
         return
     try:

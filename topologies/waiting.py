@@ -26,7 +26,7 @@ class Wait:
         self.restart()
 
     def restart(self) -> None:
-        """Allow the whole time again, after progress was seen."""
+        """Reset the deadline, for example after progress."""
         self._started = time.monotonic()
 
     @property
@@ -67,7 +67,7 @@ def wait_until(
     error: Callable[[str], Exception] = CheckFailed,
     remedy: str = "",
 ) -> float:
-    """Poll until nothing is `missing`: it returns what is still wrong, or None or "". Returns the seconds that this took.
+    """Poll `missing`, which describes the unmet condition, until it returns None or "". Returns the elapsed seconds.
 
     Raises `error` with "timed out after 30 s waiting for WHAT: LAST OBSERVATION; REMEDY".
     """

@@ -1,7 +1,6 @@
-"""What of a running stack is not as declared: looked at, never changed.
+"""Detects drift between a running stack and its spec. Read-only.
 
-Roles and the place of slots belong to the running system and are no drift; that every shard has its primary and replicas, and
-every slot an owner, is declared.
+Roles and slot ownership belong to the running system and are not drift. A missing primary, replica or slot owner is.
 """
 
 from collections.abc import Iterator, Mapping
@@ -23,9 +22,9 @@ STATUS = "redis-topologies status --stack {stack}"
 
 @dataclass(frozen=True)
 class Drift:
-    """One thing that is not as declared. `node` is empty for what concerns the stack as a whole.
+    """One difference from the declared state. `node` is empty if it concerns the whole stack.
 
-    `remedy` is a command for `{stack}`. Without `is_known` it could not be compared.
+    `remedy` is a command with a `{stack}` placeholder. `is_known` is False if the live value could not be read.
     """
 
     node: str
@@ -43,14 +42,14 @@ class Drift:
 
 @dataclass(frozen=True)
 class _ServerSettings:
-    """What one server says about itself: its parameters, and how its users differ."""
+    """One server's live parameters, and how its users differ from the declared ones."""
 
     parameters: Mapping[str, str]
     users: Mapping[str, str]
 
 
 def server_drift(fleet: Fleet, access: Access, observation: Observation) -> tuple[Drift, ...]:
-    """Shape and settings of all servers."""
+    """Find drift in the topology and settings of all servers."""
     problems = find_problems(observation, access.inventory)
     return (*map(shape_drift, problems), *settings_drift(fleet, access, observation))
 
@@ -60,9 +59,9 @@ def shape_drift(problem: Problem) -> Drift:
 
 
 def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tuple[Drift, ...]:
-    """Parameters, announced addresses, users, certificates and sentinel settings of the servers that answer.
+    """Find drift in the parameters, addresses, users, certificates and sentinel settings of reachable servers.
 
-    Without the parameters of nodes that are closed for a restore, which lifts their limits.
+    Skips the parameters of nodes that are closed for a restore, because the restore lifts their limits.
     """
     inventory = access.inventory
     answering = [node for node in inventory.nodes if observation.of(node.name).reachable]
@@ -85,7 +84,7 @@ def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tu
 
 
 def describe_drift(access: Access) -> tuple[str, ...]:
-    """Everything that is not as declared, in sentences; one of them may be that the servers could not be asked."""
+    """Describe each drift in a sentence. If the servers cannot be queried, return that error instead."""
     try:
         with Fleet(access) as fleet:
             return tuple(str(drift) for drift in server_drift(fleet, access, look(fleet, access.inventory)))
@@ -94,9 +93,9 @@ def describe_drift(access: Access) -> tuple[str, ...]:
 
 
 def parameter_drift(node: NodeEntry, declared: Mapping[str, str], live: Mapping[str, str]) -> Iterator[Drift]:
-    """Parameters of one node that have another value; passwords are not shown. Pure.
+    """Yield the parameters of a node that differ from the declared ones, with passwords masked. Pure.
 
-    The value by which a primary that came back refuses writes for a moment is none of them: `status` names it.
+    Ignores the temporary min-replicas-to-write of an unconfirmed primary, which `status` reports separately.
     """
     for name in differing(declared, live):
         if (name, live[name]) == (MIN_REPLICAS, str(NOBODY_HAS)):

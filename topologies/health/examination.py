@@ -1,6 +1,6 @@
 """The one definition of a healthy stack: its nodes work, and servers, containers and the published URL are as declared.
 
-`problems.py` judges a single observation, which is cheap enough to poll. Whatever tells a user that a stack is healthy asks here.
+`problems.py` judges a single observation, which is cheap enough to poll. Use this module before reporting a stack as healthy.
 """
 
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ SERVER_DRIFT, CONTAINER_DRIFT, PUBLISHED_URL = "server_drift", "container_drift"
 
 
 def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
-    """The verdict on a stack, with everything that differs from its spec. Containers out of reach are a warning."""
+    """Judge a stack, including drift. Containers that cannot be inspected cause only a warning."""
     inventory = access.inventory
     judged = with_causes(verdict(observation, inventory), observation, inventory)
     if not observation.answering:
@@ -43,13 +43,13 @@ def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerd
 
 
 def examine_now(access: Access) -> StackVerdict:
-    """The same, on new connections."""
+    """Run `examine` on new connections."""
     with Fleet(access) as fleet:
         return examine(fleet, access, look(fleet, access.inventory))
 
 
 def needs_convergence(access: Access) -> bool:
-    """Whether an update has something to put right even if the spec is unchanged.
+    """Whether an update has something to repair even if the spec is unchanged.
 
     `access` may be a planned one, which knows neither the image's id nor the published primary.
     """
@@ -63,7 +63,7 @@ def needs_convergence(access: Access) -> bool:
 
 
 def url_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
-    """Whether the URL of a plain replication leads to another node than its primary. Pure."""
+    """Report if the published URL of a plain replication does not point to its primary. Pure."""
     published = inventory.published_primary
     primaries = [node.name for node in observation.nodes if node.is_primary]
     if published and len(primaries) == 1 and published not in primaries:

@@ -1,4 +1,4 @@
-"""What status shows about each node: role, shard, slots, lag, memory and persistence now. Pure."""
+"""Summarizes each node for `status`: role, shard, slots, lag, memory and persistence. Pure."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -39,7 +39,7 @@ class NodeSummary:
 
 
 def describe_persistence(state: NodeState) -> str | None:
-    """How the node's data is kept and whether that works: `aof ok`, `snapshots ok`, `rewrite running`, `write failed` …"""
+    """Describe a node's persistence: `aof, ok`, `aof, rewrite running`, `no aof, snapshot failed` …"""
     if state.info is None:
         return None
     kept = state.info.persistence
@@ -94,7 +94,7 @@ def _summarize(entry: NodeEntry, observation: Observation, inventory: Inventory,
 
 
 def _followed(entry: NodeEntry, state: NodeState, inventory: Inventory) -> str | None:
-    """Whom a replica follows, or which primary a sentinel watches; an address when it is no node of the stack."""
+    """The primary that a replica follows or a sentinel watches; its address if it is outside the stack."""
     if entry.is_sentinel:
         watched = state.sentinel.watched if state.sentinel else None
         address, port = (watched.address, watched.port) if watched else (None, 0)

@@ -1,6 +1,6 @@
-"""Everything that is wrong with a stack, from one look at it. Pure.
+"""Finds a stack's problems in a single observation. Pure.
 
-`examination.py` adds what differs from the spec; a repair of a cluster looks closer (`cluster_problems.diagnose`).
+`examination.py` adds drift from the spec. Cluster repair uses the more detailed `cluster_problems.diagnose`.
 """
 
 from collections.abc import Iterator
@@ -21,7 +21,7 @@ WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)
 
 
 def find_problems(observation: Observation, inventory: Inventory) -> tuple[Problem, ...]:
-    """All problems, those that cost clients most first."""
+    """Return all problems, the most severe first."""
     found: list[Problem] = []
     closed = tuple(node.name for node in observation.closed_nodes)
     if observation.has_opened_primaries:
@@ -45,7 +45,7 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
 
 
 def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Problem, ...]:
-    """Where the nodes are not as provisioned: what has to be right before another node may be taken down."""
+    """Return the node and topology problems that must be cleared before another node is taken down."""
     if not observation.answering:
         first = observation.nodes[0].problem if observation.nodes else "the inventory lists no nodes"
         return (PlainProblem("no_answer", (), f"no node answers: {first}", StackState.UNKNOWN),)

@@ -1,4 +1,4 @@
-"""What is wrong with a primary, its replicas and its sentinels, outside a cluster. Pure."""
+"""Finds problems of a primary, its replicas and its sentinels, outside a cluster. Pure."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ SWITCHOVER = "redis-topologies switchover --stack {stack} --takeover"
 
 
 def replication_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
-    """Whether one node is primary and accepts writes, and all others copy from it."""
+    """Check that exactly one node is a writable primary and that all others replicate it."""
     (shard,) = live_shards(observation, inventory).values()
     data = [observation.of(name) for name in shard.nodes]
     if len(shard.primaries) > 1:
@@ -32,7 +32,7 @@ def replication_problems(observation: Observation, inventory: Inventory) -> Iter
 
 
 def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
-    """No node that answers is primary; a silent one that replicas still follow is alive all the same."""
+    """Describe a stack with no reachable primary. An unreachable one counts as alive while its replicas are connected."""
     silent = {inventory.node(node.name).address: node.name for node in data if not node.reachable}
     followed = {
         silent[link.primary_address]
@@ -57,16 +57,16 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
 
 
 def _needs_takeover(inventory: Inventory) -> bool:
-    """Whether a silent primary may not come back: its machine may be lost, and without an append-only file it waits.
+    """Whether to suggest a takeover: the primary's host may be lost, or the primary, lacking an AOF, waits at startup.
 
-    Otherwise starting it is better, because a takeover loses the writes that it alone has.
+    Otherwise restarting it is better, because a takeover loses unreplicated writes.
     """
     waits = inventory.topology == "replication" and inventory.parameters["data"]["appendonly"] == "no"
     return bool(inventory.replicas) and (waits or inventory.is_on_hosts)
 
 
 def is_chained(followed: NodeState, primary: str, inventory: Inventory) -> bool:
-    """Whether a node that others follow is itself a replica of `primary`: somebody's choice, and it works without Sentinel."""
+    """Whether `followed` is itself a replica of `primary`. Chained replication is accepted without Sentinel."""
     link = followed.replication
     return link is not None and link.role == "replica" and link.primary_address == inventory.node(primary).address
 
@@ -97,7 +97,7 @@ def _replica_problems(
 
 
 def sentinel_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
-    """Whether every sentinel sees the whole stack, and enough of them answer."""
+    """Check that every sentinel sees the whole stack and that a majority is reachable."""
     primaries = tuple(node.name for node in observation.nodes if node.is_primary)
     for entry in inventory.sentinels:
         view = observation.of(entry.name).sentinel
@@ -113,7 +113,7 @@ def sentinel_problems(observation: Observation, inventory: Inventory) -> Iterato
 
 
 def sentinel_view_problems(name: str, view: SentinelView, inventory: Inventory, primaries: tuple[str, ...]) -> Iterator[str]:
-    """What one sentinel does not see, or sees wrongly."""
+    """Describe missing or wrong entries in one sentinel's view."""
     if view.watched is None:
         yield f"{name} watches nothing"
         return

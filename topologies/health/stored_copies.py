@@ -51,7 +51,7 @@ class KeptListing:
 
 
 def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListing:
-    """What the `running` data nodes have kept."""
+    """List the kept folders on the `running` data nodes."""
     containers = Containers(inventory)
 
     def list_on(node: NodeEntry) -> KeptListing:
@@ -70,7 +70,7 @@ def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListi
 
 @dataclass(frozen=True)
 class StaleCopy:
-    """A replica that has not been in sync since its start. `written_at` is Unix time; 0 when `why_unknown`."""
+    """A replica that has not synced since its start. `written_at` is Unix time, or 0 with the reason in `why_unknown`."""
 
     node: str
     keys: int
@@ -86,7 +86,7 @@ class StaleCopy:
 
 
 def stale_copies(observation: Observation, inventory: Inventory) -> dict[str, StaleCopy]:
-    """The age of each stale replica, by name. Offsets do not tell it: a server that loads an append-only file starts at 0."""
+    """Date each stale replica by its data files. Offsets are no help: a server that loads an AOF starts at 0."""
     copies = {}
     for node in observation.nodes:
         if not node.is_stale:

@@ -1,7 +1,7 @@
-"""Names replicas whose full sync fails again and again, and the setting that ends it.
+"""Detects replicas whose full sync fails repeatedly, and suggests the setting that fixes it.
 
-In any one observation such a replica is merely copying. Only the logs have its attempts and why they ended: the counters of INFO
-also count backups and slow clients.
+In a single observation, such a replica just seems to be syncing. Only the logs show its attempts and why they failed: the INFO
+counters also count backups and slow clients.
 """
 
 import logging
@@ -31,7 +31,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class SyncLoop:
-    """A `Problem`. `failed_at` is the Unix time of the last failure."""
+    """A replica in a full-sync loop, as a `Problem`. `failed_at` is the Unix time of the last failure."""
 
     kind = "sync_loop"
     state = StackState.DEGRADED
@@ -51,7 +51,7 @@ class SyncLoop:
 
 
 def with_sync_loops(judged: StackVerdict, observation: Observation, inventory: Inventory) -> StackVerdict:
-    """Replace the broken link of each looping replica by its cause."""
+    """Replace the generic link problem of each looping replica with its SyncLoop."""
     loops = find_sync_loops(observation, inventory, StackEngines(inventory))
     looping = {loop.replica for loop in loops}
     others = [problem for problem in judged.problems if problem.kind != "link" or looping.isdisjoint(problem.nodes)]
@@ -62,7 +62,7 @@ def with_sync_loops(judged: StackVerdict, observation: Observation, inventory: I
 
 
 def find_sync_loops(observation: Observation, inventory: Inventory, engines: StackEngines) -> list[SyncLoop]:
-    """Reads logs only for replicas that are out of sync."""
+    """Search the logs of out-of-sync replicas and their primaries for full-sync loops."""
     loops = []
     for replica, primary in out_of_sync(observation, inventory):
         lines, unread = NodeLogs(engines, (replica, primary), LOG_LINES).read()
@@ -74,7 +74,7 @@ def find_sync_loops(observation: Observation, inventory: Inventory, engines: Sta
 
 
 def out_of_sync(observation: Observation, inventory: Inventory) -> Iterator[tuple[NodeEntry, NodeEntry]]:
-    """Replicas with their primaries. Between two attempts the link may be up, with a lag that nears the limit. Pure."""
+    """Yield (replica, primary) if the link is down or the lag is high: a link may be up between two attempts. Pure."""
     answering = {node.name for node in observation.answering}
     for node in observation.answering:
         link = node.replication
@@ -87,7 +87,7 @@ def out_of_sync(observation: Observation, inventory: Inventory) -> Iterator[tupl
 def loop_in(
     lines: Sequence[LogLine], replica: NodeEntry, primary: NodeEntry, inventory: Inventory, now: float
 ) -> SyncLoop | None:
-    """The loop that the logs of both nodes show, if it still goes on. Pure."""
+    """Find an ongoing full-sync loop in the logs of a replica and its primary. Pure."""
     overflows = [line for line in lines if OVERFLOW in line.text and f" addr={replica.address}:" in line.text]
     if failed_at := _last_if_recurring(overflows, now):
         limit = write_bytes(inventory.declared.replication.replica_buffer)

@@ -19,7 +19,7 @@ NEARLY_FULL = 0.9
 
 @dataclass(frozen=True)
 class StackVerdict:
-    """`problems` explain any state but ok; `warnings` change nothing now and may later; `summary` says what is well."""
+    """A stack's health. `problems` determine the state and `warnings` do not; `summary` describes a healthy stack."""
 
     problems: tuple[Problem, ...]
     warnings: tuple[str, ...] = ()
@@ -27,7 +27,7 @@ class StackVerdict:
 
     @property
     def state(self) -> StackState:
-        """That of the worst problem."""
+        """The state of the worst problem; OK if there is none."""
         return min((problem.state for problem in self.problems), key=WORST_FIRST.index, default=StackState.OK)
 
     @property
@@ -44,7 +44,7 @@ class StackVerdict:
 
 
 def verdict(observation: Observation, inventory: Inventory) -> StackVerdict:
-    """What the stack does for its clients."""
+    """Judge a stack's health from one observation."""
     problems = find_problems(observation, inventory)
     return StackVerdict(problems, tuple(_warnings(observation, inventory)), _summary(observation, inventory))
 

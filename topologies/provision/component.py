@@ -88,13 +88,13 @@ class Cluster(_Declared):
 
 
 def require_engine_of_provider(address: str | None, name: str) -> None:
-    """Ends the program when a docker.Provider in `opts` has another engine than this environment."""
+    """Fail the program if a docker.Provider in `opts` targets a different engine than the environment does."""
     with problems_in_sentences():
         require_this_engine(address, f"the host of the docker.Provider for {name}")
 
 
 def stack_name(project: str, pulumi_stack: str, name: str) -> str:
-    """The name of a component's Docker objects: shop-dev-cache. A digest keeps names apart that had to be changed."""
+    """The name of a component's Docker objects: shop-dev-cache. A sanitized or shortened name gets a digest to stay unique."""
     full = f"{project}-{pulumi_stack}-{name}"
     plain_name = re.sub(r"[^a-z0-9]+", "-", full.lower()).strip("-")
     if plain_name == full and len(full) <= LONGEST_NAME:

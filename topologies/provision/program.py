@@ -91,7 +91,7 @@ class PlanRefused(Unreachable):
 
 def run() -> None:
     """Register the stack."""
-    gc.disable()  # the program lives for one update, and what it has made lives as long
+    gc.disable()  # short-lived process: skip garbage collection
     stack, settings = pulumi.get_stack(), running_settings(pulumi.get_project())
     with problems_in_sentences():
         args = with_continuity(prepare(stack, settings), settings)
@@ -103,16 +103,16 @@ def run() -> None:
 
 
 async def _begin_registrations() -> None:
-    """Let all registrations begin before the program ends, so that Pulumi waits for one after the other.
+    """Yield to the event loop, so that all registrations start before the program ends and Pulumi awaits them in turn.
 
-    Else it looks at every outstanding value each time that one arrives: ten seconds of processor time with a hundred nodes.
+    Otherwise it rescans all pending values whenever one resolves: ten seconds of CPU time with a hundred nodes.
     """
     await asyncio.sleep(0)
 
 
 @contextmanager
 def problems_in_sentences() -> Iterator[None]:
-    """A problem that the user can solve ends the program with its message, not with a traceback."""
+    """Turn errors that the user can fix into pulumi.RunError, which prints no traceback."""
     try:
         yield
     except ToolkitError as error:
@@ -162,7 +162,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
         )
     states = tuple(_with_details(engines[one.docker_host], one, plan.on_host(one.docker_host), changing) for one in states)
     state = joined(states)
-    client = engines[next((one.docker_host for one in own_containers(plan, state)), states[0].docker_host)]  # it knows passwords
+    client = engines[next((one.docker_host for one in own_containers(plan, state)), states[0].docker_host)]  # has the passwords
     known = _with_absent(state, plan, absent)
     change = shape_change(plan, known)
     joining = joining_problem(change, state) if replaced else None
@@ -205,7 +205,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
 
 
 def _require_source(plan: Plan, is_new: bool) -> None:
-    """A standby that exists must come up without its source, which may be lost."""
+    """Check the source of a new standby. An existing standby must come up even if its source is lost."""
     if plan.spec.standby_of and is_new:
         from topologies.standby.linking import require_source  # noqa: PLC0415 - slow, and few stacks are standbys
 
@@ -255,7 +255,7 @@ def _check(spec: Spec, stack: str, memory_bytes: int) -> None:
 
 
 def require_this_engine(address: str | None, source: str) -> None:
-    """Raises InvalidInput when containers would get to another Docker engine than that with which the plan is compared."""
+    """Raise InvalidInput if `address` is not the Docker engine that the plan is checked against."""
     if address and not is_same_address(address, address_of()):
         raise InvalidInput(
             f"{source} is {address}, but this environment uses the Docker engine at {address_of()}; set DOCKER_HOST={address}, "
@@ -273,7 +273,7 @@ def _announce_replacements(plan: Plan, order: Iterable[str], replaced: Collectio
 
 
 def _states(spec: Spec, instance: Instance, engines: Mapping[str, docker.DockerClient]) -> tuple[EngineState, ...]:
-    """What exists on each host, and what other stacks of the same program will have there."""
+    """Read each host's state, and add the planned objects of the program's other stacks."""
     addresses = {name: spec.hosts[name].docker if spec.hosts else LOCAL_HOST for name in engines}
     return tuple(
         with_planned(read_state(client, ALL_PORTS, name, addresses[name]), instance.others) for name, client in engines.items()
@@ -341,13 +341,13 @@ def _engines(stack: str, spec: Spec, absent: Collection[str]) -> dict[str, docke
 def _with_kept_data(
     spec: Spec, stack: str, states: Sequence[EngineState], engines: Mapping[str, docker.DockerClient], placed: Placement
 ) -> tuple[EngineState, ...]:
-    """The states with what a stack that is down has noted on its volumes. They are found by names, not by addresses."""
+    """Add the identities of unused volumes to the states. A provisional plan will do, because only volume names matter."""
     plan = make_plan(spec, stack, addressing_of(spec, preferred_index(stack)), places=placed.places)
     return tuple(with_unused_volumes(engines[one.docker_host], one, plan.on_host(one.docker_host)) for one in states)
 
 
 def _with_details(client: docker.DockerClient, state: EngineState, plan: Plan, changing: bool) -> EngineState:
-    """The state with what only the plan tells to look at: declared ports and addresses, and files on volumes."""
+    """Add the facts that depend on the plan: declared ports and addresses, and files on volumes."""
     address = plan.host_address(state.docker_host)
     if plan.spec.network.publish and is_local(state.address) and not has_address(address):
         state = dataclasses.replace(state, missing_address=address)
@@ -366,7 +366,7 @@ def _lowers_memory(client: docker.DockerClient, state: EngineState, plan: Plan) 
 
 
 def _images_as_planned(plan: Plan, states: Iterable[EngineState], engines: Mapping[str, docker.DockerClient]) -> dict[str, str]:
-    """The image of each existing container that is on its planned host, and as planned but for the image."""
+    """Map to its image each existing container that matches the plan, host included, apart from the image."""
     inventory = Inventory.model_validate(outputs.inventory(plan, "", ""))
     nodes = {(node.docker_host, node.container): node for node in inventory.nodes}
     modules = {node.container: node.labels.get(MODULES_LABEL) for node in plan.nodes}

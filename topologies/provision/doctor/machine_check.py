@@ -1,4 +1,4 @@
-"""What this machine lacks for running stacks, each with what helps. It changes nothing."""
+"""Checks that this machine can run stacks, and suggests a remedy for each problem. Read-only."""
 
 import os
 import shutil
@@ -33,13 +33,13 @@ LIMITS = {
     "name=userns": f"with userns-remap, these do not work: {NEED_THE_MACHINE}, `hosts check`, and a folder as backup.repository",
     "name=rootless": f"on a rootless engine, these do not work: {NEED_THE_MACHINE}, and `hosts` in a spec",
 }
-"""By the entry of `SecurityOptions` in `docker info`."""
+"""Known limitations, keyed by the entry of `SecurityOptions` in `docker info`."""
 
 
 class Result(StrEnum):
     OK = "ok"
     NOTE = "note"
-    """Stacks run all the same."""
+    """Advisory: stacks still run."""
     UNKNOWN = "unknown"
     FAILED = "failed"
 
@@ -99,13 +99,13 @@ def _setup_problems(info: Mapping[str, Any]) -> Iterator[str]:
 
 
 def judge_options(info: Mapping[str, Any]) -> Iterator[MachineCheck]:
-    """What does not work on an engine with this `docker info`. Pure."""
+    """Note the features that the engine's security options rule out. Pure."""
     options = {option.partition(",")[0] for option in info.get("SecurityOptions") or ()}
     yield from (MachineCheck("docker options", Result.NOTE, text) for option, text in LIMITS.items() if option in options)
 
 
 def judge_proxy(info: Mapping[str, Any], environment: Mapping[str, str]) -> Iterator[MachineCheck]:
-    """What a proxy in the environment needs besides. Pure."""
+    """Note the extra setup that an HTTP proxy in the environment needs. Pure."""
     if not has_proxy(environment):
         return
     yield MachineCheck("proxy", Result.NOTE, "only downloads take it; plain `pulumi` needs `export no_grpc_proxy=127.0.0.1`")
@@ -115,7 +115,7 @@ def judge_proxy(info: Mapping[str, Any], environment: Mapping[str, str]) -> Iter
 
 
 def judge_images(own: list[str]) -> MachineCheck:
-    """`own` are the toolkit's images on the engine. Pure."""
+    """Check for the node and client images among `own`, the toolkit's images on the engine. Pure."""
     nodes = [name.rpartition(":")[2] for name in own if name.startswith(NODE_IMAGES)]
     missing = [kind for kind, is_there in (("nodes", nodes), ("backups and drills", CLIENT_IMAGE in own)) if not is_there]
     if missing:
@@ -125,7 +125,7 @@ def judge_images(own: list[str]) -> MachineCheck:
 
 
 def _read_host(client: Any, info: Mapping[str, Any], images: list[str]) -> HostResources:
-    """Read directly when the engine runs on this kernel; in a container when it is remote or in a virtual machine."""
+    """Read the overcommit setting and free disk space: directly for a local engine, otherwise from a container."""
     root = Path(info.get("DockerRootDir") or "")
     if is_local(address_of()) and info.get("KernelVersion") == os.uname().release and os.path.isdir(root):  # noqa: PTH112 - no error
         return HostResources(Path(OVERCOMMIT).read_text().strip(), shutil.disk_usage(root).free)
@@ -137,7 +137,7 @@ def _read_host(client: Any, info: Mapping[str, Any], images: list[str]) -> HostR
 
 
 def judge_host(info: Mapping[str, Any], resources: HostResources) -> Iterator[MachineCheck]:
-    """Kernel and disk. Servers turn huge pages off themselves, and each container has its own backlog limit. Pure."""
+    """Check kernel and disk. Huge pages and the backlog limit need no check: servers and containers set their own. Pure."""
     hints = list(kernel_hints({OVERCOMMIT: resources.overcommit}, str(info.get("Name") or LOCAL_HOST)))
     if info.get("MemoryLimit") is False:
         hints.append("the kernel cannot limit the memory of containers; enable the cgroup memory controller")

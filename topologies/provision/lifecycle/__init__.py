@@ -1,1 +1,1 @@
-"""What `up`, `down`, `recover` and `hosts` do around Pulumi."""
+"""The steps that `up`, `down`, `recover` and `hosts` run before and after Pulumi."""

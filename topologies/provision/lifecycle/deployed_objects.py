@@ -1,4 +1,4 @@
-"""The Docker objects of stacks as Pulumi's state has them. Pure."""
+"""Lists the Docker objects of stacks in Pulumi's state. Pure."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -20,7 +20,7 @@ KINDS: Mapping[str, Kind] = {
 
 @dataclass(frozen=True)
 class DeployedObject:
-    """`engine` is the address at which Pulumi made it. `stack` and `owner` are its labels; an image has none."""
+    """A Docker object in the state. `engine` is its engine's address; `stack` and `owner` are labels, which images lack."""
 
     kind: Kind
     urn: str
@@ -34,14 +34,14 @@ class DeployedObject:
 
 
 def deployed_objects(resources: Iterable[Mapping[str, Any]]) -> Iterator[DeployedObject]:
-    """What the topologies among the resources of a state have made; nothing else of a user's program."""
+    """Yield the Docker objects of topology components, ignoring the other resources of a user's program."""
     resources = tuple(resources)
     engines = {f"{one.get('urn')}::{one.get('id')}": one.get("inputs", {}).get("host") for one in resources}
     for resource in resources:
         kind, urn = KINDS.get(resource.get("type", "")), str(resource.get("urn"))
         if kind is None or not urn.partition(f"{COMPONENT_TYPE}$")[2].startswith(f"{resource['type']}::"):
             continue
-        if resource.get("delete") or resource.get("pendingReplacement"):  # Pulumi has given it up already
+        if resource.get("delete") or resource.get("pendingReplacement"):  # Pulumi is already deleting or replacing it
             continue
         inputs = resource.get("inputs", {})
         labels = {label["label"]: label["value"] for label in inputs.get("labels") or ()}

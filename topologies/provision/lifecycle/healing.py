@@ -1,7 +1,7 @@
-"""What `up` does around Pulumi, which believes its state: it puts back what was stopped, renamed or removed by hand.
+"""Repairs objects that were stopped, renamed or removed by hand, which Pulumi misses because it trusts its state.
 
-Containers that exist are revived in place, because they may hold data in memory. Pulumi reads only the other objects again: a
-refresh of a container that is stopped or has no network would replace it.
+Existing containers are revived in place, because they may hold data in memory. Only the other objects are refreshed: refreshing a
+stopped or disconnected container would replace it.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -23,9 +23,9 @@ Engines = Sequence[docker.DockerClient]
 
 
 def heal(home: PulumiStack, state: StackState, engines: Engines, report: Report) -> None:
-    """Before an update: revive containers, and tell Pulumi what is gone, so that it creates that again.
+    """Before an update, revive containers and refresh missing objects so that Pulumi recreates them.
 
-    A container that cannot run yet stops nothing: the update may bring its network back, or move its node away.
+    A container that cannot start is only reported: the update may restore its network or move its node.
     """
     for problem in _revive_all(state.objects, engines, report):
         report(problem)
@@ -37,9 +37,9 @@ def heal(home: PulumiStack, state: StackState, engines: Engines, report: Report)
 
 
 def finish_healing(state: StackState, engines: Engines, report: Report, stacks: Callable[[], Iterable[Access]]) -> None:
-    """After an update that began with `state`: revive what had to wait for it, and let published URLs lead to their primary.
+    """After an update, revive the remaining containers and hand the primary role back to the published node.
 
-    `stacks` reads the outputs of the update. Raises CheckFailed when a container does not run.
+    `state` is from before the update, and `stacks` reads its outputs. Raises CheckFailed if a container does not run.
     """
     if problems := list(_revive_all(state.objects, engines, report)):
         raise CheckFailed(f"not everything runs: {'; '.join(problems)}")
@@ -53,7 +53,7 @@ def _present_ids(engines: Engines) -> set[str]:
 
 
 def _revive_all(objects: Sequence[DeployedObject], engines: Engines, report: Report) -> Iterator[str]:
-    """Yields why containers cannot run. They are found by the ids in the state, so each is ours."""
+    """Revive containers, and yield an error for each that cannot run. Matching by the state's ids ensures that they are ours."""
     apis = {entry["Id"]: engine.api for engine in engines for entry in engine.api.containers(all=True)}
     for container in objects:
         if container.kind == "container" and container.id in apis and (problem := _revive(apis[container.id], container, report)):

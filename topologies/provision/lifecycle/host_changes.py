@@ -1,4 +1,4 @@
-"""Empties a Docker host of a stack for maintenance, lets it have nodes again, or gives it up for good."""
+"""Drains, resumes or forgets a Docker host of a stack."""
 
 from collections.abc import Iterator, Mapping
 from fnmatch import fnmatch
@@ -36,7 +36,7 @@ from topologies.stack.state_resources import not_mentioning
 def drain(stack: Stack, host: str) -> int:
     """Move all nodes of a host to others, one after the other; returns one of our exit codes.
 
-    Raises ToolkitError when that is not possible now, before the spec says so: every later `up` would fail.
+    If that is not possible, raises ToolkitError before marking the host as drained, which would make every later `up` fail.
     """
     _require_idle(stack)
     spec = _spec(stack)
@@ -65,10 +65,10 @@ def resume(stack: Stack, host: str, report: Report = print) -> int:
 
 
 def forget(stack: Stack, host: str, accept_loss: bool = False, report: Report = print) -> int:
-    """Make the nodes of a host that is lost for good anew on others. If the machine comes back, it cannot take part any more.
+    """Recreate the nodes of a permanently lost host on the others. The machine cannot rejoin if it comes back.
 
-    Raises CheckFailed when no other host has a copy of their data, unless the user does `accept_loss`.
-    LOCAL_HOST is the machine with the backup agent, which this one takes the place of.
+    Raises CheckFailed if no other host has a copy of their data, unless `accept_loss` is set. LOCAL_HOST stands for the lost
+    machine that ran the backup agent, which this machine replaces.
     """
     _require_idle(stack)
     spec = _spec(stack)
@@ -85,7 +85,7 @@ def forget(stack: Stack, host: str, accept_loss: bool = False, report: Report = 
 
 
 def _without_host(stack: Stack, host: str) -> int:
-    """Bring the stack up without what Pulumi knows of a host."""
+    """Remove a host's resources from Pulumi's state, then bring the stack up."""
     with stack.locks.hold(UPDATE):
         stack.home.release_stale_locks(stack.name)
         stack.home.import_state(without(stack.home.export(), host, stack.resource_prefix))
@@ -94,7 +94,7 @@ def _without_host(stack: Stack, host: str) -> int:
 
 
 def without(exported: dict[str, Any], host: str, prefix: str = "") -> dict[str, Any]:
-    """An exported state without everything on a host, and without mentions of it. Pure."""
+    """Remove a host's resources, and all references to them, from an exported state. Pure."""
     resources = exported["deployment"]["resources"]
     gone = frozenset(absent_hosts.resources_on(resources, [host], prefix))
     kept = [not_mentioning(one, gone) for one in resources if one["urn"] not in gone]
@@ -109,15 +109,15 @@ def _require_idle(stack: Stack) -> None:
 
 
 def _spec(stack: Stack) -> Spec:
-    """The deployed spec. Hosts stay drained whose update was refused or has not begun."""
+    """The deployed spec, plus the drain overrides that have not been deployed yet."""
     return deployed_spec(stack.home.export(), stack.name, _drained_hosts(stack)) or stack.spec(stack.overrides())
 
 
 def _declared_host(stack: Stack, host: str) -> HostSpec | None:
-    """An empty host may have become another machine in the spec."""
+    """The host as currently declared: a drained host's name may point to a new machine. None if it cannot be read."""
     try:
         return stack.project.declared(stack.name)[1].hosts.get(host)
-    except InvalidInput:  # `as_deployed` mentions that
+    except InvalidInput:  # `as_deployed` reports the invalid spec
         return None
 
 

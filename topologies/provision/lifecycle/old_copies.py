@@ -1,7 +1,7 @@
 """Deletes volumes that nodes have left on their former Docker hosts.
 
-A volume may be the last copy of its data. It is an old one only when this update has moved its node, because a node leaves a host
-only after another one has all its data. What `down` has left, or a host that was away or forgotten, may be newer.
+A volume may be the last copy of its data. It is safe to delete only if this update moved its node, because a move waits until
+another node has all the data. A volume left by `down`, or on an absent or forgotten host, may be newer.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
@@ -39,12 +39,12 @@ def old_copies(inventory: Inventory, volumes: Mapping[str, Sequence[str]]) -> It
 
 
 def needed_copies(observation: Observation, found: Sequence[OldCopy]) -> Iterator[str]:
-    """Why volumes must stay: their nodes do not have all data where they are now. Pure."""
+    """Yield a reason for each old volume that must stay because its node is not in sync on the new host. Pure."""
     for old in found:
         state = observation.of(old.node.name)
         link = state.replication
         has_data = state.is_primary and not takes_no_part(state)
-        if old.node.is_sentinel:  # it has only learned what the others know as well
+        if old.node.is_sentinel:  # a sentinel has no data of its own
             has_data = state.reachable
         if not has_data and not (link and link.link_up):
             yield (
@@ -69,7 +69,7 @@ def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
 def delete_old_copies(
     stack: Stack, engines: Mapping[str, Any], known_before: Set[tuple[str, str]], report: Callable[[str], None]
 ) -> None:
-    """Delete them on these Docker hosts. Raises CheckFailed, before any is deleted, when one may still be needed.
+    """Delete old copies on these Docker hosts. Raises CheckFailed before deleting any if one may still be needed.
 
     `known_before` has host and name of the volumes that Pulumi knew when the update began. Others are reported, and stay.
     """
@@ -87,14 +87,14 @@ def delete_old_copies(
         try:
             engines[old.host].api.remove_volume(old.volume)
         except APIError as error:
-            if error.status_code == IN_USE:  # by the node itself: its host has only got another name
+            if error.status_code == IN_USE:  # by the node itself: its host was only renamed
                 continue
             raise
         report(f"deleted {old.volume} on host {old.host}: {old.node.name} runs on {old.node.docker_host}, with newer data")
 
 
 def _find(stack: Stack, engines: Mapping[str, Any]) -> tuple[OldCopy, ...]:
-    """What nodes that run elsewhere have on these Docker hosts."""
+    """Find the volumes on these Docker hosts whose nodes run elsewhere."""
     try:
         inventory = stack.access().inventory
     except Unreachable:  # its first `up` has not ended, so no node has moved

@@ -20,14 +20,14 @@ STACK_LABEL, OWNER_LABEL = f"{LABEL_PREFIX}.stack", f"{LABEL_PREFIX}.owner"
 
 @dataclass(frozen=True)
 class Created:
-    """Owners by stack, and the engines that may have something of them: addresses, or LOCAL_HOST."""
+    """A program's stacks with their owner ids, and the engines (addresses or LOCAL_HOST) that may hold their objects."""
 
     owners: Mapping[str, str]
     engines: Sequence[str]
 
 
 def created_in_state(exported: Mapping[str, Any]) -> Created:
-    """What a program has created, also by an update that failed: stacks are found by the labels of their volumes."""
+    """Find the stacks in a state by their volume labels, so that those of a failed update are included."""
     owners, engines = {}, set()
     for resource in (exported.get("deployment") or {}).get("resources") or ():
         kind, inputs = resource.get("type"), resource.get("inputs") or {}
@@ -43,7 +43,7 @@ def created_in_state(exported: Mapping[str, Any]) -> Created:
 
 
 def created_by_program(home: PulumiStack, exported: Mapping[str, Any]) -> Created:
-    """Its stacks in the state, and those that are down and have kept their data."""
+    """Find a program's stacks: those in the state, and those that are down with kept data."""
     up, down = created_in_state(exported), kept.read_records(home)
     owners = {**{record.stack: record.owner for record in down}, **up.owners}
     engines = {*up.engines, *(engine for record in down for engine in record.engines)}
@@ -51,7 +51,7 @@ def created_by_program(home: PulumiStack, exported: Mapping[str, Any]) -> Create
 
 
 def without_record(home: PulumiStack) -> Created:
-    """Stacks that an earlier release took down, by the volumes on this environment's engine. Their owner id is the proof."""
+    """Find stacks that an earlier release took down, by matching the owner labels of volumes on the selected engine."""
     if is_without_engine():
         return Created({}, [])
     program, url = home.run("stack", "--show-name", "--fully-qualify-stack-names").strip(), home.workspace.backend_url
@@ -64,7 +64,7 @@ def without_record(home: PulumiStack) -> Created:
 
 
 def _components(stack: str) -> Iterator[str]:
-    """What a stack may be called in its program: the end of its name, before a digest if it has one."""
+    """Yield possible component names for a stack: every suffix of its name, with and without a trailing digest."""
     words = stack.split("-")
     for start in range(len(words)):
         for separator in "-_":

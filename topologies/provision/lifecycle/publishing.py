@@ -1,7 +1,6 @@
 """Points the outputs of a plain replication at its new primary, after a switchover.
 
-It edits Pulumi's state. An update would do the same, but also start the old primary; and
-after a takeover it may not be able to run at all.
+It edits Pulumi's state directly. An update would also start the old primary, and may not be able to run after a takeover.
 """
 
 import json
@@ -22,7 +21,10 @@ from topologies.stack.state_resources import inputs_of, own_resources
 
 
 def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
-    """The caller holds a lock that excludes updates. Raises CheckFailed while one is unfinished, and what Pulumi raises."""
+    """Point the stack's outputs at node `name`. The caller must hold a lock that excludes updates.
+
+    Raises CheckFailed while an update is unfinished, and passes on Pulumi's errors.
+    """
     stack.home.forget()  # the lock covers neither other machines nor the other stacks of a program
     state = stack.home.state
     if state["deployment"].get("pending_operations"):
@@ -34,7 +36,7 @@ def publish_primary(stack: Stack, inventory: Inventory, name: str) -> None:
 
 
 def _with_generation(state: Mapping[str, Any], stack: str, generation: Generation) -> dict[str, Any]:
-    """A state from before the switchover is an older one: its `up` would hand the role back."""
+    """Set the generation, so that a state from before the switchover counts as outdated: its `up` would switch back."""
     changed = deepcopy(dict(state))
     inputs_of(own_resources(changed, stack), CREDENTIALS_TYPE)["generation"] = str(generation)
     return changed

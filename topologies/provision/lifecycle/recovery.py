@@ -1,4 +1,4 @@
-"""Repairs what a killed Pulumi left behind, so that the next `up` or `down` of the stack can go on.
+"""Cleans up after a killed Pulumi, so that the next `up` or `down` can run.
 
 It removes Docker objects by their labels alone, and never a data volume. It respects the lock of a running Pulumi.
 """
@@ -49,12 +49,12 @@ PRIMARY_TYPE = "pulumi-python:dynamic/redis:Primary"
 
 @dataclass(frozen=True)
 class StackState:
-    """What Pulumi's state says: interrupted operations, ids of all objects, and by id the containers that should be running.
+    """A summary of Pulumi's state: pending operations, all ids, and by id the containers that should be running.
 
-    `engines` are the addresses of the Docker engines by host; none for a stack on one engine. What is on absent
-    hosts is not in `running` and `engines`, but its URNs are in `absent`. `agent_engine` is where the backup agent of a stack on
-    several hosts runs. `volumes` are those on the hosts of a spec: host and name. `objects` are all Docker objects that
-    are not absent. `publishes_primary`: there is a plain replication, whose URL leads to one node.
+    `engines` are the Docker addresses by host; empty for a single-engine stack. Resources on absent hosts are left out of
+    `running`, `engines` and `objects`; `absent` has their URNs. `agent_engine` is where a multi-host stack's backup agent runs.
+    `volumes` are (host, name) pairs on the spec's hosts. `publishes_primary`: there is a plain replication, whose URL points to
+    one node.
     """
 
     pending: tuple[str, ...] = ()
@@ -192,7 +192,7 @@ def open_engines(stack: Stack, state: StackState) -> list[docker.DockerClient]:
 
 
 def finish_pending(home: PulumiStack, state: StackState, prefix: str = "") -> StackState:
-    """Let Pulumi read what exists after interrupted operations; returns the state after that."""
+    """Refresh the state if it has pending operations, and return the result."""
     if not state.pending:
         return state
     print(f"recover: an earlier run was interrupted ({', '.join(state.pending)}); reading what exists", flush=True)
@@ -250,10 +250,10 @@ def remove_unknown(
     keeps_data: bool,
     owner: str | None = None,
 ) -> None:
-    """Remove containers and networks of this stack that its state does not know.
+    """Remove the stack's containers and networks that are not in its state.
 
-    They are only reported unless it is `certain` that no other Pulumi is creating them: the locks of a remote backend cannot be
-    seen from here. Raises CheckFailed before the first one when it `keeps_data`, and a node has some in memory alone.
+    They are only reported unless it is `certain` that no other Pulumi is creating them: a remote backend's locks are not visible
+    here. With `keeps_data`, raises CheckFailed before removing any if a node has unsaved data.
     """
     found = {one: client for client in engines for one in _objects_of(client, stack, owner)}
     unknown = unknown_objects(found, state)

@@ -1,4 +1,4 @@
-"""Asks at a terminal before `up` removes nodes or users. It runs Pulumi without a preview, so nothing else would."""
+"""Asks for confirmation before `up` removes nodes or users. Pulumi runs without a preview, so it would not ask."""
 
 import sys
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ YES_OPTIONS = frozenset({"--yes", "--yes=true", "-y"})
 
 
 def removals(deployed: Inventory, spec: Spec) -> list[str]:
-    """What a stack has and `spec` does not, one line for nodes and one for users. Pure."""
+    """List the nodes and users that deploying `spec` would remove, one line for each kind. Pure."""
     planned = {node.name for node in make_plan(spec, deployed.stack, addressing_of(spec, preferred_index(deployed.stack))).nodes}
     gone = {
         "nodes": [node.name for node in deployed.nodes if node.name not in planned],
@@ -25,12 +25,12 @@ def removals(deployed: Inventory, spec: Spec) -> list[str]:
 
 
 def may_go_on(stack: Stack, spec: Spec, options: Sequence[str]) -> bool:
-    """False when the update would remove something, and the user at the terminal does not agree."""
+    """Ask to confirm any removals, and return False if the user declines. Does not ask with --yes or without a terminal."""
     if YES_OPTIONS & {*options} or not (sys.stdin.isatty() and sys.stdout.isatty()):
         return True
     try:
         lines = removals(stack.access().inventory, spec)
-    except Unreachable:  # it is not up; any other reason stops the update, too
+    except Unreachable:  # the stack is not up; any other cause will stop the update too
         return True
     if not lines:
         return True

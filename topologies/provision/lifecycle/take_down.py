@@ -89,7 +89,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
 
 
 def take_down_program(project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None) -> int:
-    """The same for everything that a user's own program has made. Raises UsageError when `name` is not all of that."""
+    """Take down everything in a user's Pulumi program. Raises UsageError if `name` is given and is not its only stack."""
     home = project.home
     created = created_by_program(home, home.export())
     follow_stacks(created.owners)
@@ -166,8 +166,8 @@ def _is_down_but_for_networks(
 
 
 def _end_migration(stack: str) -> None:
-    """The data of a stack is gone, so a source that it came from is in use again."""
-    if is_without_engine():  # so it has moved no data
+    """Abandon any migration into a stack whose data is gone, so that the source can be used again."""
+    if is_without_engine():  # a machine without an engine cannot have run a migration
         return
     try:
         give_up(stack)
@@ -176,9 +176,9 @@ def _end_migration(stack: str) -> None:
 
 
 def _require_files(stack: Stack, give_up: str) -> None:
-    """Raises UsageError when data would be gone with the nodes, because no volume that stays has it.
+    """Save unsaved changes, and raise UsageError if stopping the nodes would still lose data.
 
-    The command `give_up` accepts that.
+    `give_up` is the command that the message suggests for accepting the loss.
     """
     try:
         access = stack.access()
@@ -208,7 +208,7 @@ def _require_files(stack: Stack, give_up: str) -> None:
 
 
 def _hidden_in_silence(containers: Containers, observation: Observation) -> str:
-    """What nobody can see, because a server that may be a primary hangs; empty when others serve all shards."""
+    """Describe the hung nodes that may hold unsaved writes, in shards without a reachable primary."""
     inventory = containers.inventory
     alone = [name for shard in live_shards(observation, inventory).values() if not shard.primaries for name in shard.nodes]
     silent = [inventory.node(name) for name in alone if not observation.of(name).reachable]

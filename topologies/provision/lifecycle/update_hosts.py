@@ -1,4 +1,4 @@
-"""What `up` does around Pulumi for a stack on several Docker hosts: silent ones, those that come back, and emptied ones."""
+"""The steps of `up` for multi-host stacks: handling unreachable, returning and drained hosts."""
 
 from collections.abc import Sequence
 
@@ -28,7 +28,7 @@ def clean_newcomers(stack: Stack, spec: Spec, state: StackState) -> None:
 
 
 def leave_out_silent_hosts(stack: Stack, spec: Spec) -> tuple[str, ...]:
-    """Names of hosts that do not answer, without which this update goes on. Raises Unreachable when too many are missing.
+    """Exclude unreachable hosts from this update, and return their names. Raises Unreachable if too many are down.
 
     Drained hosts are not reported as missing.
     """

@@ -50,12 +50,11 @@ def with_planned(state: EngineState, plans: Iterable[Plan]) -> EngineState:
 def allocate(
     spec: Spec, stack: str, *states: EngineState, own: EngineState | None = None, places: Mapping[Place, str] | None = None
 ) -> Addressing:
-    """The addresses and ports of `stack`. Declared ones are used as they are; `conflicts.py` checks them.
+    """Choose the addresses and ports of `stack`. Declared ones are used as they are; `conflicts.py` checks them.
 
-    Applications know them, so a stack of which only volumes are left gets the former ones. It gets others only when `up` would
-    fail with those: somebody has taken them meanwhile, or the volumes are of an `up` that lost a race for the subnet.
-    `states` are the engines of its hosts, with the identities of unused volumes; `own` is that of this environment, and `places`
-    are the hosts of the nodes.
+    Applications depend on them, so a stack that is down gets its former ones back, unless they are taken or its volumes come from
+    an `up` that lost a race for the subnet. `states` are the engines of its hosts, with the identities of unused volumes; `own`
+    is the environment's engine, and `places` are the nodes' hosts.
     """
     state = joined(states)
     index = index_in(state.networks, stack)
@@ -72,7 +71,7 @@ def allocate(
             taken |= {index for index in range(INDEX_COUNT) if addressing(index).host_port(AGENT_OCTET) in used}
         shadowing = shadowing_indices(state, subnet_of)
         if len(taken) == INDEX_COUNT and spec.network.subnet and spec.network.port_base:
-            taken = set()  # the stack takes nothing that belongs to its index
+            taken = set()  # subnet and ports are declared, so any index will do
         index = choose_index(stack, taken | shadowing if len(taken | shadowing) < INDEX_COUNT else taken)
     found = addressing_of(spec, index)
     return replace(found, automatic=_automatic_addresses(spec, stack, found, state))

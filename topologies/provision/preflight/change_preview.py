@@ -1,4 +1,4 @@
-"""What a change of topology would do to the running stack, and why it may be impossible; nothing is changed.
+"""Previews a change of topology on the running stack, with any reasons against it. Read-only.
 
 The nodes are found through the engine and asked directly: in preview, the stack's outputs may already describe another shape.
 """
@@ -69,13 +69,11 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
 
 
 def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | None:
-    """Why a change would cost data; None when it does not, or when the nodes cannot be asked.
+    """Explain why a change would lose data; None if it would not, or if the nodes cannot be queried.
 
-    They may hold too much for a lower memory limit, or keys in databases that are to go, or the only copy of data in a container
-    that is `replaced`.
-
-    The convergence checks this too, but too late: the containers' limits change first, and the kernel kills what exceeds them.
-    A node that restarts meanwhile has the new parameters already.
+    Nodes may hold more than a lowered memory limit, keys in databases that would be dropped, or the only copy of data in a
+    `replaced` container. The convergence checks this too late: container limits change first, which risks an OOM kill, and a node
+    that restarts meanwhile already has the new parameters.
     """
     declared = _declared(plan)
     present, observation = _look_at_data_nodes(client, state, plan)
@@ -86,7 +84,7 @@ def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, re
 
 
 def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> list[PlannedNode]:
-    """Data nodes for which `data_refusal` cannot speak: neither they nor a primary of their shard have the data in memory."""
+    """Data nodes that `data_refusal` cannot check: neither they nor their shard's primary answer with data loaded."""
     present, observation = _look_at_data_nodes(client, state, plan)
     loaded = [node for node in observation.nodes if node.info and not node.loading] if observation else []
     served = {present.node(node.name).shard for node in loaded if node.is_primary}
@@ -94,7 +92,7 @@ def unseen_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) ->
 
 
 def _look_at_data_nodes(client: docker.DockerClient, state: EngineState, plan: Plan) -> tuple[Inventory, Observation | None]:
-    """The planned data nodes that exist, and what they say; None when they cannot be asked."""
+    """Return the existing planned data nodes and their observation, which is None if they cannot be queried."""
     existing = {found.name for found in own_containers(plan, state)}
     declared = _declared(plan)
     present = declared.model_copy(update={"nodes": tuple(node for node in declared.data_nodes if node.container in existing)})
@@ -106,7 +104,7 @@ def _look_at_data_nodes(client: docker.DockerClient, state: EngineState, plan: P
 
 
 def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> ChangePreview:
-    """What a change does apart from moving slots. Pure; `observation` has all existing nodes."""
+    """Preview a change apart from its slot moves. Pure; `observation` must include all existing nodes."""
     lines = tuple(_nodes_changed(change))
     if not observation.answering:
         silent = f"no server answers ({observation.nodes[0].problem})"
@@ -175,7 +173,7 @@ def _copies(change: ShapeChange, observation: Observation, declared: Inventory) 
 
 
 def _access(client: docker.DockerClient, state: EngineState, plan: Plan, nodes: Inventory) -> Access | None:
-    """The administrator's access to `nodes` where they run now, from the files that they read; None without a password there."""
+    """Build admin access to `nodes` at their current addresses from the configuration volume; None if it has no password."""
     image = any_image(state, plan)
     if image is None or all(volume.name != plan.config_volume for volume in state.volumes):
         return None

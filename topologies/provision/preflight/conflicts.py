@@ -45,7 +45,7 @@ def address_problems(plan: Plan, *states: EngineState, own: EngineState | None =
 def _on_each_host(
     looks: Iterable[Callable[[Plan, EngineState], Iterator[str]]], plan: Plan, states: Iterable[EngineState]
 ) -> Iterable[str]:
-    """What the hosts lack; the same problem of several hosts only once."""
+    """Run checks on each host, and deduplicate the problems."""
     return dict.fromkeys(reason for look in looks for state in states for reason in look(plan.on_host(state.docker_host), state))
 
 
@@ -115,7 +115,7 @@ def _ports(plan: Plan, state: EngineState) -> Iterator[str]:
 
 
 def _taken(state: EngineState, wanted: Iterable[tuple[str, str, str, int]]) -> Iterator[str]:
-    """Ports that others have; `wanted` tells for what, by which container, at which address, and the port."""
+    """Report ports that are already in use. `wanted` holds (purpose, container, address, port)."""
     published = {container.name: container.published for container in state.containers}
     for purpose, container, address, port in wanted:
         holder = next((name for name, ports in published.items() if port in ports and name != container), None)
@@ -129,7 +129,7 @@ def _taken(state: EngineState, wanted: Iterable[tuple[str, str, str, int]]) -> I
 
 
 def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
-    """The network of several hosts is one of a swarm that all of them manage, apart from those without nodes."""
+    """Check that all hosts with nodes are managers of the same swarm, as the overlay network requires."""
     states = [state for state in states if plan.on_host(state.docker_host).nodes]
     if not plan.spec.hosts:
         return
@@ -165,7 +165,7 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
 
 
 def _inside_ports(plan: Plan, state: EngineState) -> Iterator[str]:
-    """Nodes find each other by one rule for ports, so those that exist cannot get other ports one by one."""
+    """Refuse to change the listening ports of existing nodes: all nodes must derive each other's ports by the same rule."""
     planned = {node.container: node.labels.get(PORT_LABEL) for node in plan.nodes}
     if any(found.labels.get(PORT_LABEL) != planned[found.name] for found in own_containers(plan, state) if found.name in planned):
         yield (
@@ -176,7 +176,7 @@ def _inside_ports(plan: Plan, state: EngineState) -> Iterator[str]:
 
 
 def _encryption(plan: Plan, state: EngineState) -> Iterator[str]:
-    """TLS is switched in two steps: between plaintext alone and TLS alone, applications could not change one by one."""
+    """Refuse a direct change between `tls: off` and `required`, which would not let applications migrate one by one."""
     own, wanted = own_containers(plan, state), plan.spec.tls.mode
     planned = {node.container for node in plan.nodes}
     without = [found.name for found in own if found.name in planned and not found.command.endswith(f" {TLS_ARGUMENT}")]
@@ -189,7 +189,7 @@ def _encryption(plan: Plan, state: EngineState) -> Iterator[str]:
 
 
 def _kept_data(plan: Plan, state: EngineState) -> Iterator[str]:
-    """Data volumes that a destroyed stack, or removed nodes, have left: they are used again only when they fit.
+    """Check that the volumes left by a destroyed stack or by removed nodes fit the plan.
 
     While the stack exists, its own nodes hold the data, and that of removed nodes does not matter.
     """
@@ -230,7 +230,10 @@ def _of_another_shape(plan: Plan, volume: FoundVolume) -> Iterator[str]:
 
 
 def of_more_databases(plan: Plan, volume: FoundVolume) -> Iterator[str]:
-    """A server with fewer databases would put keys of the others into the wrong one (topologies/converge/parameters.py)."""
+    """Report a volume written with more databases than the plan has.
+
+    The server would load their keys into the wrong database (topologies/converge/parameters.py).
+    """
     parameters = {"data": data_node_parameters(plan.spec)}
     found, declared = int(volume.identity.get("databases", 0)), database_limit(plan.spec.topology, parameters)
     if found > declared:

@@ -15,7 +15,7 @@ from topologies.stack.inventory import NodeEntry
 
 @dataclass(frozen=True)
 class ShapeChange:
-    """What differs between the existing stack and the plan.
+    """The difference between the existing stack and the plan.
 
     `joining` do not exist yet, and `leaving` are not planned any more. `shards` is the number that the last `up` aimed for,
     reached or not. `temporary` are replicas that an interrupted replacement has left; they leave in any case.
@@ -31,12 +31,12 @@ class ShapeChange:
         return bool(self.joining) or not self.only_grows(plan)
 
     def only_grows(self, plan: Plan) -> bool:
-        """Whether no running node loses anything."""
+        """Whether no node leaves and the number of shards is unchanged."""
         return not self.leaving and self.shards in (None, plan.spec.shard_count)
 
 
 def shape_change(plan: Plan, state: EngineState) -> ShapeChange:
-    """What differs between the existing stack and the plan; nothing when no data node exists."""
+    """Compare the existing stack with the plan. The result is empty if no data node exists."""
     names = {found.name for found in own_containers(plan, state)}
     if not any(node.container in names for node in plan.data_nodes):
         return ShapeChange()
@@ -78,7 +78,7 @@ def present_endpoints(plan: Plan, state: EngineState) -> dict[str, dict[str, Any
 
 
 def _reached_at(plan: Plan, planned: Mapping[str, Any], container: FoundContainer) -> dict[str, Any]:
-    """A container that does not run is not reached anywhere, so its ports do not matter."""
+    """The inventory fields for a container's current host and ports. The ports of a stopped container are ignored."""
     place = {"docker_host": container.docker_host, "host": plan.host_address(container.docker_host)}
     if not container.running:
         return place if container.docker_host != planned["docker_host"] else {}

@@ -1,4 +1,4 @@
-"""Which Docker host each node gets, by the spec and by where it is now, and what forbids that nodes move. Pure."""
+"""Assigns nodes to Docker hosts, given the spec and their current hosts, and finds obstacles to moving them. Pure."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,7 +12,7 @@ from topologies.spec.fields.stack import Spec
 
 @dataclass(frozen=True)
 class Placement:
-    """The host of every node; `moved_from` has those that are on another host now. `problems` forbid all of it."""
+    """The host of every node. `moved_from` has the current hosts of nodes that move. Any of `problems` blocks the update."""
 
     places: Mapping[Place, str]
     moved_from: Mapping[str, str] = field(default_factory=dict)
@@ -69,10 +69,10 @@ def running_places(stack: str, owner: str, state: EngineState) -> set[Place]:
 
 
 def missing_hosts(spec: Spec, present: Mapping[Place, str], absent: Collection[str]) -> list[str]:
-    """Silent hosts that may have the newest data of a stack that is down. `present` has the places of data on the others.
+    """The unreachable hosts that may have the newest data of a stack that is down.
 
-    One that is drained has none, unless a node lacks data everywhere else. A stack of which there is no data at all is new,
-    unless its nodes have no copies.
+    `present` locates the data on reachable hosts. A drained host counts only if some node's data is found nowhere else. A stack
+    with replicas and no data at all is assumed to be new.
     """
     data = {(shard, member) for shard in range(1, spec.shard_count + 1) for member in range(1, spec.replica_count + 2)}
     lacks_data = data - present.keys() and (present or not spec.replica_count)
@@ -87,10 +87,10 @@ def placement(
     forgotten: Collection[str] = (),
     running: Collection[Place] | None = None,
 ) -> Placement:
-    """Where nodes go. `absent` hosts do not answer; those that are `forgotten` are lost for good, and their nodes with them.
+    """Assign nodes to hosts. `absent` hosts are unreachable; `forgotten` ones are permanently lost, with their nodes.
 
-    `running` nodes have a container (None: all). Until all have one again, data stays where it is: a node that begins anew
-    elsewhere would copy what another one has, and that may be older.
+    `running` nodes have a container (None: all). Data does not move until every node has one: a node that starts empty elsewhere
+    would sync from a copy that may be older.
     """
     staying = {place: host for place, host in present.items() if host not in forgotten}
     kept = {
@@ -105,7 +105,7 @@ def placement(
     away = sorted({*absent} & {*staying.values(), *places.values()})
     must_move = any(host not in spec.hosts or spec.hosts[host].drained for host in moved.values())
     if away and places.keys() == staying.keys() and not must_move:
-        return Placement(staying)  # to make use of an empty host can wait
+        return Placement(staying)  # spreading nodes to an empty host can wait
     names = {node_name(spec, *place) if place[0] else f"sentinel-{place[1]}": host for place, host in moved.items()}
     return Placement(places, names, tuple(_problems(spec, stack, moved, away)))
 

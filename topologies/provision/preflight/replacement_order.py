@@ -16,9 +16,9 @@ def replaced_containers(plan: Plan, state: EngineState) -> frozenset[str]:
 
 
 def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
-    """Existing containers, the first to be replaced first.
+    """Sort the existing containers into replacement order.
 
-    One has failed if it does not run, or if its image differs from that of most others. Current roles count where they are known.
+    A container counts as failed if it is stopped or its image differs from the majority's. Current roles are used where known.
     """
     found = {container.name: container for container in state.containers}
     nodes = [node for node in plan.replacement_order if node.container in found]

@@ -1,4 +1,4 @@
-"""Refuses new shards while Search indexes exist: those lie outside the keys, so moving slots does not bring them."""
+"""Refuses new shards while Search indexes exist: indexes are not keys, so moving slots does not copy them."""
 
 from topologies.data.search_indexes import index_names
 from topologies.plan.nodes import Plan
@@ -7,7 +7,7 @@ from topologies.servers.node_connections import Fleet
 
 
 def index_problem(fleet: Fleet, plan: Plan, change: ShapeChange) -> str | None:
-    """None when no shard is added, or no node has an index."""
+    """Return an error if shards are added while a node has a Search index; otherwise None."""
     if not plan.spec.engine.modules or change.shards is None or plan.spec.shard_count <= change.shards:
         return None
     answers = fleet.each(lambda link: index_names(link.ask)).values()

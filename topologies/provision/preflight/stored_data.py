@@ -56,7 +56,7 @@ class LastRun:
 
 
 def last_run(server_conf: str, identity: Mapping[str, str]) -> LastRun:
-    """The identity has the settings of the node's start; its server.conf those that were changed since. Pure."""
+    """Read a node's last settings from its identity file (as of its start) and server.conf (later changes). Pure."""
     noted = dict(line.split(" ", 1) for line in server_conf.splitlines() if " " in line)
     limit = noted.get("maxmemory", "0")
     limit = identity.get("maxmemory", "") if limit == "0" else limit  # it has none while it is closed for a restore
@@ -98,7 +98,10 @@ def _databases_problem(plan: Plan, node: PlannedNode, volume: FoundVolume) -> It
 
 
 def _memory_problem(client: docker.DockerClient, plan: Plan, node: PlannedNode, last: LastRun, former: int | None) -> str | None:
-    """Where the `former` limit is not known, only data that is proven to be too large is refused."""
+    """Explain why a node's stored data may not fit a lowered maxmemory; None if it fits.
+
+    If the `former` limit is unknown, only data that is proven too large is refused.
+    """
     limit, policy = plan.spec.memory.maxmemory, plan.spec.memory.eviction
     if last.keeps_nothing or (former is not None and former <= limit):
         return None
@@ -115,7 +118,7 @@ def _memory_problem(client: docker.DockerClient, plan: Plan, node: PlannedNode, 
 
 
 def _load(client: docker.DockerClient, plan: Plan, node: PlannedNode, last: LastRun) -> int | str:
-    """The bytes that a node's data takes, at most the limit of its container; or why that is not known."""
+    """Measure a node's data in a temporary server. Returns bytes, capped at the container limit, or an error message."""
     arguments = [as_file(data_node_parameters(plan.spec) | TRIAL_PARAMETERS), last.append_only]
     with temporary_container(
         client, trial_description(plan, LOAD_SCRIPT, arguments, [Mount(node.volume, "/stored")])

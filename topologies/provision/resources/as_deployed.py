@@ -1,4 +1,4 @@
-"""What the Pulumi program deploys when a command other than `up` runs it; see `stack/pending_edits.py`."""
+"""Reads the deployed spec and settings, which commands other than `up` deploy again; see `stack/pending_edits.py`."""
 
 import json
 
@@ -17,13 +17,13 @@ MONITORING_TYPE = "pulumi-python:dynamic/redis:Monitoring"
 
 
 def spec_as_deployed(stack: str) -> Spec | None:
-    """None when the declared spec counts: in `up`, and for a stack that is not up."""
+    """The deployed spec with the running command's changes. None in `up` and for a stack that is down."""
     changes = own_changes(stack)
     return None if changes is None else deployed_spec(running_home().export(), stack, changes)
 
 
 def settings_as_deployed(stack: str, local: Settings) -> dict[str, str]:
-    """The deployed settings, with those of `local` that the running command has made."""
+    """The deployed settings, except that those changed by the running command come from `local`."""
     home, own = running_home(), {config_key(stack), *(own_changes(stack) or ())}
     deployed = of_credentials(home, inputs_of(own_resources(home.export(), stack), CREDENTIALS_TYPE))
     others = {name: value for name, value in (deployed.values if deployed else local).items() if name not in own}
@@ -31,7 +31,7 @@ def settings_as_deployed(stack: str, local: Settings) -> dict[str, str]:
 
 
 def receivers_as_deployed(stack: str) -> MonitoringSettings:
-    """The deployed spec hides the secrets of its receivers, but the registration has them. Raises CheckFailed."""
+    """Read the deployed alert receivers from the registration, because the deployed spec masks secrets. Raises CheckFailed."""
     inputs = revealed(inputs_of(own_resources(running_home().state, stack), MONITORING_TYPE))
     if not inputs:
         raise CheckFailed(f"the last `up` of stack {stack} did not finish; run `redis-topologies up --stack {stack}` first")

@@ -60,10 +60,10 @@ def backup_agent(
     guard: pulumi.Resource,
     parent: pulumi.Resource,
 ) -> docker.Container:
-    """The agent runs as root, with capabilities only where it uses another user's files. Its volumes are not Pulumi resources.
+    """Declare the backup agent's container. Its backup volumes are not Pulumi resources.
 
-    Docker chooses its host name: restic writes that into its locks, and another stack's agent may use the same repository.
-    An agent for point-in-time recovery also reads the nodes' volumes, whose files belong to the server's user.
+    It runs as root, with capabilities only for other users' files: a repository folder, or the nodes' volumes for point-in-time
+    recovery. Docker chooses a unique hostname, because restic writes it into its locks and stacks may share a repository.
     """
     engine = own_engine(plan, guard, parent) if plan.spec.hosts else None
     child = pulumi.ResourceOptions(parent=parent, provider=engine)

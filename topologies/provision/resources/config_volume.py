@@ -54,7 +54,7 @@ def config_files(
 def _carrier(
     plan: Plan, docker_host: str, host: HostResources, parent: pulumi.Resource, guards: Sequence[pulumi.Resource]
 ) -> docker.Container:
-    """A container that is never started. It holds the volume, and its labels tell the next `up` what this one was to reach."""
+    """A container that is never started. It holds the volume, and its labels record this update's target for the next `up`."""
     return docker.Container(
         plan.shared_resource_name("carrier", docker_host),
         name=delayed(guards, plan.carrier),
@@ -73,5 +73,5 @@ def _carrier(
 
 
 def digest(files: Mapping[str, str]) -> str:
-    """Changes with every file. It reveals nothing about the secrets in them, which are random."""
+    """A digest of all files. It does not leak the secrets in them, which are random."""
     return hashlib.sha256(json.dumps(files, sort_keys=True).encode()).hexdigest()

@@ -1,4 +1,4 @@
-"""Makes a Pulumi resource of the description of a container."""
+"""Turns a container description into a Pulumi resource."""
 
 import hashlib
 from collections.abc import Mapping
@@ -27,10 +27,10 @@ def container_resource(
     opts: pulumi.ResourceOptions,
     has_ulimits: bool = False,
 ) -> docker.Container:
-    """A running container. `outputs` take the place of names of image, volumes and network, so that it depends on those.
+    """Declare a running container. `outputs` replace the image, volume and network names, which creates the dependencies.
 
-    An input that is added or changed here replaces the nodes of every stack. The provider cannot limit `pids`, and removes
-    anonymous volumes with their container. `has_ulimits`: it exists, with the declared ones (`present_ulimits.py`).
+    Adding or changing an input here replaces the nodes of every stack. The provider cannot limit `pids`, and removes anonymous
+    volumes with their container. `has_ulimits`: the container already has the declared ulimits (`present_ulimits.py`).
     """
     if description.device_rules or description.oom_score or description.auto_remove or description.open_stdin:
         raise ValueError(f"the Pulumi resource {name} cannot have device_rules, oom_score, auto_remove or open_stdin")

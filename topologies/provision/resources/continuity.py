@@ -1,4 +1,4 @@
-"""What the Pulumi program takes from a stack's earlier life: its generation, its settings, and the secrets of kept data."""
+"""Carries a stack's generation, its settings and the secrets of kept data over from earlier updates."""
 
 import atexit
 from collections.abc import Iterable
@@ -42,7 +42,7 @@ def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClie
 
 
 def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> TopologyArgs:
-    """`args` with what a stack that is down has kept. `settings` are those of a spec file; a program declares its own.
+    """Add the settings, and the secrets that `down` has kept, to `args`. Only spec files have `settings`.
 
     Raises ToolkitError when the settings are outdated, or the kept secrets cannot be read.
     """
@@ -82,7 +82,7 @@ def _remains(home: PulumiStack, stack: str, has_kept_data: bool) -> tuple[kept.K
 
 
 def _require_same_stack(home: PulumiStack, args: TopologyArgs, settings: Settings, record: kept.Kept) -> None:
-    """What `CredentialsProvider` checks while a stack is up."""
+    """Apply the settings and hosts checks of `CredentialsProvider` to a stack that is down."""
     stack = args.plan.stack
     if reason := deployed_settings.refusal(
         StackConfig(stack, home.workspace.folder), settings, deployed_settings.of_record(home, record)

@@ -1,4 +1,4 @@
-"""What a stack has on each of its Docker hosts beside the nodes, and the network that connects them."""
+"""The per-host resources of a stack (provider, image, configuration volume), and its network."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -14,7 +14,7 @@ from topologies.spec.host_names import LOCAL_HOST
 
 
 def ignoring_on_podman(opts: pulumi.ResourceOptions, *inputs: str) -> pulumi.ResourceOptions:
-    """Podman reports some inputs back in other words or not at all, and the provider would replace the resource each time."""
+    """Ignore changes to `inputs` on Podman. It misreports them, so the provider would replace the resource on every update."""
     if opts.provider is not None or not is_podman(address_of()):
         return opts
     return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(ignore_changes=list(inputs)))
@@ -41,9 +41,10 @@ async def delayed(earlier: Sequence[pulumi.Resource], value: str) -> str:
 
 
 async def _has_succeeded(resource: pulumi.Resource) -> bool:
-    """Wait for a resource. With `--continue-on-error`, the program goes on after it has failed or was skipped.
+    """Wait for a resource, and return whether it succeeded.
 
-    Depending on the SDK, its outputs then raise or are all unknown. Its URN and id may still be known.
+    With `--continue-on-error`, the program outlives a failed or skipped resource. Depending on the SDK, its outputs then raise or
+    are all unknown, while its URN and id may still be known.
     """
     await resource.urn.future()
     if pulumi.runtime.is_dry_run():
@@ -79,7 +80,7 @@ def _provider(plan: Plan, name: str, host: str, guard: pulumi.Resource, parent: 
 
 
 def own_engine(plan: Plan, guard: pulumi.Resource, parent: pulumi.Resource) -> docker.Provider:
-    """A provider for the engine of this environment, beside those for hosts: the certificates in DOCKER_CERT_PATH are theirs."""
+    """A provider for the environment's engine in a multi-host stack. The default one would use the hosts' certificates."""
     opts = pulumi.ResourceOptions(parent=parent, depends_on=[guard])
     return _provider_for(plan.resource_name(f"host-{LOCAL_HOST}"), address_of(), opts)
 
@@ -118,7 +119,7 @@ def _host_resources(plan: Plan, name: str, guard: pulumi.Resource, parent: pulum
 def stack_network(plan: Plan, present: str, guard: pulumi.Resource, parent: pulumi.Resource) -> docker.Network:
     """A bridge on one Docker engine, or an overlay network of the swarm that several hosts share.
 
-    That one has a provider of its own, which can use any host that is `present`: another provider would replace the network.
+    The overlay has its own provider, which can point at any `present` host: changing providers would replace the network.
     """
     provider = None
     if plan.spec.hosts:

@@ -20,7 +20,7 @@ def endpoint_containers(
     parent: pulumi.Resource,
     with_ulimits: Collection[str] = (),
 ) -> list[docker.Container]:
-    """One on each of the `hosts`; none without `endpoint` in the spec. They are replaced one after the other."""
+    """Declare an endpoint container on each host, if the spec has `endpoint`. They are replaced one at a time."""
     containers: list[docker.Container] = []
     for entry in planned_endpoints(plan):
         if (host := hosts.get(entry.docker_host)) is None:

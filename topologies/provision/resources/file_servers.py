@@ -21,7 +21,7 @@ from topologies.provision.resources.docker_hosts import HostResources
 def file_servers(
     plan: Plan, hosts: Mapping[str, HostResources], after: Sequence[pulumi.Resource], parent: pulumi.Resource
 ) -> list[docker.Container]:
-    """One on each Docker host with data nodes. It runs as root without capabilities, apart from that to read files of others."""
+    """Declare a file server on each host with data nodes. It runs as root, with DAC_READ_SEARCH as its only capability."""
     return [_file_server(plan, name, hosts[name], after, parent) for name in hosts if plan.on_host(name).data_nodes]
 
 
@@ -34,7 +34,7 @@ def _file_server(
         keep_locally=True,
         opts=pulumi.ResourceOptions(parent=parent, provider=host.provider),
     )
-    release = hashlib.sha256(file_server_code().encode()).hexdigest()[:16]  # another one replaces the container
+    release = hashlib.sha256(file_server_code().encode()).hexdigest()[:16]  # new code replaces the container
     description = ContainerDescription(
         image=CLIENT_IMAGE,
         command=["python3", "-c", SERVE_FILES],

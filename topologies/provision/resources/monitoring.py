@@ -23,7 +23,7 @@ from topologies.spec.ports_and_subnets import DISK_OCTET
 
 
 class Monitoring(Resource, module="redis", name="Monitoring"):
-    """The stack's place in the monitoring container, which all stacks of a Docker engine share."""
+    """The stack's registration in the monitoring container, which all stacks of a Docker engine share."""
 
     def __init__(self, name: str, stack: str, registration: pulumi.Output[str], opts: pulumi.ResourceOptions) -> None:
         super().__init__(MonitoringProvider(), name, {"stack": stack, "registration": registration}, opts)

@@ -15,8 +15,8 @@ from topologies.provision.resources.docker_hosts import HostResources, volume_la
 def data_volume(plan: Plan, node: PlannedNode, parent: pulumi.Resource, provider: docker.Provider | None = None) -> docker.Volume:
     """The data volume of a node. It outlives its containers, and the stack too unless the spec says otherwise.
 
-    On each of several Docker hosts it is a resource of its own: Pulumi makes no new one for another provider, so that the volume
-    of a node that moves would have no labels.
+    With several hosts, the resource name includes the host. Pulumi does not recreate a volume when its provider changes, so a
+    moved node's volume would have no labels.
     """
     host = f"-{node.docker_host}" if plan.spec.hosts else ""
     return docker.Volume(
@@ -34,7 +34,7 @@ def data_volume(plan: Plan, node: PlannedNode, parent: pulumi.Resource, provider
 
 
 def container_revision(plan: Plan, node: PlannedNode, image_id: str) -> str:
-    """Changes with everything in a spec that replaces the container of a node. Memory is changed in place."""
+    """A digest of the spec values that replace a node's container. Memory is left out, because it changes in place."""
     limits = plan.spec.limits
     parts = (
         image_id, plan.user, plan.network, limits.files, limits.processes, node.restart, node.stop_timeout_seconds,

@@ -35,7 +35,10 @@ def lasting_owner(stack: str, name: str, adopted: str | None = None) -> Iterator
 
 @contextmanager
 def _only_warning(stack: str) -> Iterator[None]:
-    """Some programs cannot call Pulumi, such as inline ones. A wrong id harms nothing: objects with another one are refused."""
+    """Downgrade errors to a warning, because some programs, such as inline ones, cannot call Pulumi.
+
+    A wrong owner id is harmless: objects with a different id are refused.
+    """
     try:
         yield
     except ToolkitError as error:

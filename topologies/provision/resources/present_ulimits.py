@@ -11,7 +11,7 @@ from topologies.plan.nodes import Plan
 
 
 def with_declared_ulimits(plan: Plan, states: Iterable[EngineState], clients: Mapping[str, Any]) -> frozenset[str]:
-    """The names of such nodes and endpoints. `clients` are by Docker host."""
+    """The names of the nodes and endpoints whose containers have the declared ulimits. `clients` are keyed by Docker host."""
     present = {(state.docker_host, found.name) for state in states for found in state.containers}
     planned = [
         *((node.name, node.docker_host, node_description(plan, node)) for node in plan.nodes),

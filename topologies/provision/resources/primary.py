@@ -1,4 +1,4 @@
-"""The resource that keeps which node of a plain replication the published URL leads to."""
+"""The resource that records which node of a plain replication the published URL points to."""
 
 import json
 from collections.abc import Sequence
@@ -13,7 +13,10 @@ from topologies.providers import PrimaryProvider
 
 
 class Primary(Resource, module="redis", name="Primary"):
-    """Apart from the convergence, whose outputs are unknown in most previews: applications would look changed with the URL."""
+    """The published primary.
+
+    It is separate from the convergence, whose outputs are unknown in most previews: every user of the URL would show a change.
+    """
 
     node: pulumi.Output[str]
 
@@ -28,7 +31,7 @@ def published_primary(
     convergence: pulumi.Resource,
     parent: pulumi.Resource,
 ) -> pulumi.Output[str]:
-    """The name of that node; empty for other topologies and with an endpoint. `stack` has `inventory` and `credentials`."""
+    """The published primary's name; empty for other topologies or with an endpoint. `stack` has inventory and credentials."""
     if plan.spec.topology != "replication" or plan.spec.endpoint:
         return pulumi.Output.from_input("")
     props = {

@@ -19,7 +19,7 @@ from topologies.spec.fields.stack import Spec
 def bind_to_engine(spec: Spec, stack: str, owner: str) -> None:
     """Record the stack's engine. Raises ToolkitError when the provider would create containers on another one."""
     chosen = chosen_endpoint()
-    if spec.hosts and not spec.backup.needs_agent:  # nothing of it is on this environment's engine
+    if spec.hosts and not spec.backup.needs_agent:  # the stack has no objects on this environment's engine
         return
     if (own := engine_of(stack, lambda: owner)) != chosen:
         raise InvalidInput(f"{difference(stack, own, chosen)}; {_remedy(own.address)}")
@@ -45,7 +45,10 @@ def _provider_uses_default_socket() -> bool:
 
 
 def warn_about_proxy(spec: Spec) -> None:
-    """Call it before connecting to the hosts, which exempts them in this process only."""
+    """Warn if the provider would reach Docker hosts through the HTTP proxy.
+
+    Call it before connecting to the hosts: that adds them to this process's NO_PROXY, but not to the provider's.
+    """
     if not has_proxy(os.environ):
         return
     addresses = [host.docker for host in spec.hosts.values()] or [chosen_endpoint().address]

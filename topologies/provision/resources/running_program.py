@@ -1,4 +1,4 @@
-"""What the running Pulumi program knows of its own Pulumi stack."""
+"""Access to the Pulumi stack and configuration of the running program."""
 
 from pathlib import Path
 
@@ -14,7 +14,7 @@ def running_home() -> PulumiStack:
 
 
 def running_settings(namespace: str) -> dict[str, str]:
-    """The settings `namespace:…` in its configuration."""
+    """The configuration values under `namespace:`, without that prefix."""
     prefix = f"{namespace}:"
     return {
         key.removeprefix(prefix): value for key, value in pulumi.runtime.config.CONFIG.get().items() if key.startswith(prefix)

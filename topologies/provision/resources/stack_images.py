@@ -22,7 +22,7 @@ from topologies.stack.kept import CONVERGENCE_TYPE
 def with_images(
     spec: Spec, stack: str, clients: Mapping[str, Any], states: Sequence[EngineState], report: Report
 ) -> tuple[Spec, tuple[EngineState, ...]]:
-    """The spec with its engine settled, and the states with the node image under the name that the spec has for it.
+    """Provide all images. Returns the spec with its engine resolved, and the states with the node image added.
 
     Raises Unreachable and InvalidInput.
     """
@@ -37,7 +37,7 @@ def with_images(
 
 
 def _deployed_engine(stack: str) -> FormerEngine | None:
-    """What Pulumi's state records: a stack whose volumes are gone or empty is not a new one."""
+    """The engine recorded in Pulumi's state, so that a stack with lost or empty volumes is not treated as new."""
     home = running_home()
     try:
         resources = (home.export().get("deployment") or {}).get("resources") or () if home.is_callable else ()
@@ -53,7 +53,7 @@ def _deployed_engine(stack: str) -> FormerEngine | None:
 
 
 def _provide_helpers(spec: Spec, clients: Mapping[str, Any], report: Report) -> None:
-    """The backup agent and monitoring run on the engine of this environment, also for a stack on other hosts."""
+    """Provide the client, monitoring and endpoint images. The agent and monitoring always use the environment's engine."""
     here = {CLIENT_IMAGE: spec.backup.needs_agent, MONITORING_IMAGE: spec.monitoring is not None}
     beside_nodes = {CLIENT_IMAGE: bool(spec.hosts), ENDPOINT_IMAGE: spec.endpoint is not None}
     for image in (image for image, is_needed in here.items() if is_needed):

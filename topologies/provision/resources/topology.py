@@ -46,14 +46,14 @@ from topologies.stack.program_state import COMPONENT_TYPE
 from topologies.stack.stack_config import StackConfig
 
 KEPT_FRAMES = 8
-"""Pulumi's own for a resource, and the line that declares it."""
+"""Enough stack frames for Pulumi's own calls and the line that declares the resource."""
 
 
 class Credentials(Resource, module="redis", name="Credentials"):
-    """Passwords of the stack's users. `logins` tells what may be known of them; stacks of earlier releases have none.
+    """Passwords of the stack's users. `logins` holds non-secret password metadata; stacks of earlier releases have none.
 
-    Everything else needs them. So this resource also refuses other names, other Docker hosts and outdated settings, before
-    anything is changed. `inputs` are the optional ones of `CredentialsProvider`.
+    The nodes depend on this resource, so it also rejects a renamed stack, a change of Docker hosts and outdated settings before
+    they change. `inputs` are the optional ones of `CredentialsProvider`.
     """
 
     passwords: pulumi.Output[dict[str, str]]
@@ -127,16 +127,16 @@ class Restoration(Resource, module="redis", name="Restoration"):
 
 @dataclass(frozen=True)
 class TopologyArgs:
-    """`existing` are containers that exist already, in the order in which they are replaced; new ones start at once.
+    """The plan of a stack, with facts about what already exists.
 
-    `images` has the image of those that are as planned otherwise, on their planned host. `leaving` are running nodes that are
-    not planned any more. `shards` is the number of shards that the last `up` aimed for. `rotations` are passwords and
-    certificates that were or are being replaced. `absent` are Docker hosts that do not answer. `present` tells where nodes are
-    reached until they are replaced, as far as that is not where they are planned (existing_nodes.py).
-    `agent_engine` is where the backup agent of a stack on several hosts runs. `has_kept_data` says that volumes without a
-    container were used before. `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the
-    `kept_secrets` of that data. `generation` is that of this update (`stack/generation.py`). `receivers` replace those of a spec
-    whose secrets are hidden.
+    `existing` are the existing containers in replacement order; new ones start at once. `images` has the image of those that
+    otherwise match the plan. `leaving` are running nodes that are no longer planned. `shards` is the last `up`'s target shard
+    count. `rotations` are past and ongoing password and certificate rotations. `absent` are unreachable Docker hosts. `present`
+    has the nodes' current addresses where they differ from the plan (existing_nodes.py). `agent_engine` is where a multi-host
+    stack's backup agent runs. `has_kept_data`: a data volume has been used before. `generation` is this update's
+    (`stack/generation.py`). `receivers` replace those of a spec whose secrets are masked.
+
+    `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the `kept_secrets`.
     """
 
     plan: Plan
@@ -164,15 +164,15 @@ class TopologyArgs:
 
     @property
     def absence(self) -> dict[str, list[str]]:
-        """Absent hosts with nodes or an endpoint as an input, which ordinary updates do not have."""
+        """The `absent` input: unreachable hosts with nodes or an endpoint. Empty in ordinary updates."""
         with_endpoint = {entry.docker_host for entry in planned_endpoints(self.plan)}.intersection(self.absent)
         hosts = sorted(with_endpoint.union(self.plan.hosts_with_nodes(self.absent)))
         return {"absent": hosts} if hosts else {}
 
     def at_gate(self, node: PlannedNode, later: Sequence[PlannedNode], stack: Mapping[str, Any]) -> str:
-        """The stack as the gate of a node finds it: this one and `later` ones have not been replaced yet.
+        """The stack as a node's gate sees it, with this node and the `later` ones not yet replaced.
 
-        As JSON, which Pulumi passes on as it is. It would convert every single value of an inventory, again for every node.
+        It is a JSON string, because Pulumi would otherwise convert every value of the inventory again for each node.
         """
         present = {one.name: self.present[one.name] for one in (node, *later) if one.name in self.present}
         moves = {"moves": True} if "docker_host" in present.get(node.name, {}) else {}
@@ -183,7 +183,7 @@ class TopologyArgs:
 
 @contextmanager
 def _short_stack_traces() -> Iterator[None]:
-    """Pulumi keeps the stack trace of every resource, up to its own start, in the state: a sixth of it."""
+    """Truncate the stack trace that Pulumi stores with each resource. Full traces take up a sixth of the state."""
     before = getattr(sys, "tracebacklimit", None)
     sys.tracebacklimit = KEPT_FRAMES
     try:
@@ -238,7 +238,7 @@ class Topology(pulumi.ComponentResource):
 
 @dataclass(frozen=True)
 class _Foundation:
-    """What exists before any container starts.
+    """The resources and values that must exist before any container starts.
 
     `configurations` copy `files` to each Docker host. `declared` is the inventory without what only running servers can tell.
     `stack` is a secret with that and the passwords, as gates need it.
@@ -267,14 +267,14 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     hosts = host_resources(plan, args.absent, credentials, parent)
     network = stack_network(plan, next(iter(hosts)), credentials, parent)
     ca, certificates = _certificates(args, parent)
-    # Derived from a secret, and public all the same.
+    # Fingerprints are public, although derived from a secret.
     shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
     files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
         lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3])
     )
     of_agent, beside_nodes = _agent_files(plan, passwords, ca)
     all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
-    # A carrier's labels tell the next update what this one was to reach, so a refused update must not replace it.
+    # The carrier's labels record this update's target for the next one, so a refused update must not replace it.
     guards = [credentials] if args.existing else []
     configurations = [config_files(plan, name, host, all_files, parent, guards) for name, host in hosts.items()]
     declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
@@ -413,7 +413,7 @@ def _closing(
     image_id: pulumi.Output[str],
     parent: pulumi.Resource,
 ) -> list[pulumi.Resource]:
-    """What keeps applications out of a new stack that begins with a backup."""
+    """Declare the resource that locks applications out of a new stack with `restore_from`."""
     source = plan.spec.restore_from
     if source is None:
         return []
