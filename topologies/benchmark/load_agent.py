@@ -1,4 +1,4 @@
-"""The process that makes the load of a benchmark, in a client container. It speaks the protocol of `drills/load/client_agent.py`.
+"""Generates a benchmark's load in a client container. It speaks the protocol of `drills/load/client_agent.py`.
 
     {"do": "fill"}                     -> {"keys": written}
     {"do": "tidy"}                     -> {"keys": removed}
@@ -30,11 +30,11 @@ REPLY_BYTES = 1 << 17
 LONGEST_WAIT = 0.05
 TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=30.0)
 PREPARED = 4096
-"""Requests that are encoded before the load begins."""
+"""Number of requests that each connection prepares before the load begins."""
 
 
 def encode(*words: bytes) -> bytes:
-    """A request in the protocol of Redis."""
+    """Encode a request in RESP."""
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
@@ -70,7 +70,7 @@ class _Connection:
         self.socket.sendall(request)
 
     def receive(self) -> bool:
-        """Take what has come; whether the reply is whole."""
+        """Read the available bytes, and return whether the reply is complete."""
         try:
             part = self.socket.recv(REPLY_BYTES)
         except ssl.SSLWantReadError:
@@ -111,7 +111,7 @@ class LoadAgent:
         return self._send_all({node: [encode(b"UNLINK", name.encode()) for name in names] for node, names in keys.items()})
 
     def _send_all(self, requests: Mapping[str, Sequence[bytes]]) -> dict[str, Any]:
-        """Send requests one by one; the first connections are those to each node in turn."""
+        """Send requests one by one. The first connections lead to one node each, in sorted order."""
         for connection, node in zip(self._connections, sorted(requests), strict=False):
             for request in requests[node]:
                 connection.socket.sendall(request)

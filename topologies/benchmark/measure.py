@@ -23,7 +23,7 @@ AGENT = "topologies.benchmark.load_agent"
 WARM_UP_SECONDS = 2.0
 FILL_SECONDS = 120.0
 PATIENCE_SECONDS = 40.0
-"""More than a request may take."""
+"""Extra time for a process to answer; longer than the timeout of a request."""
 
 
 def run(access: Access, load: LoadSettings, rounds: int, report: Callable[[Round], object]) -> Result:
@@ -74,7 +74,7 @@ def run(access: Access, load: LoadSettings, rounds: int, report: Callable[[Round
 
 
 def place_keys(access: Access, count: int) -> dict[str, list[str]]:
-    """New names of keys by the primary that has them now; raises CheckFailed when the stack is not healthy."""
+    """Generate key names, grouped by the primary that owns them. Raises CheckFailed if the stack is not healthy."""
     observation = require_steady(access)
     primary = next(node.name for node in access.inventory.data_nodes if observation.of(node.name).is_primary)
     owners = cluster_slots(observation, access.inventory).owners if access.inventory.topology == "cluster" else {}

@@ -1,4 +1,4 @@
-"""What all scripts share: options, output, and exit codes.
+"""Options, error output and exit codes that all commands share.
 
 A script defines a function with typer's annotations and ends with `run(function)`. The function may return an `ExitCode`. An
 error that the user can solve gives one message without a traceback, and an exit code of `topologies/errors.py`.
@@ -42,12 +42,12 @@ def project_options(context: typer.Context) -> ProjectOptions:
 
 
 def project_of(context: typer.Context, stack: str | None) -> SpecProject | ProgramProject:
-    """The project of this command, in which `stack` is looked for."""
+    """Find the project that holds `stack`, using this command's options."""
     return find_project(stack, project_options(context))
 
 
 def stack_of(context: typer.Context, name: str | None) -> Stack:
-    """The stack that was named before or after the command; raises UsageError when none was, and there are several."""
+    """Resolve --stack, given before or after the subcommand. Raises UsageError if it is omitted and there are several."""
     from topologies.hosts.engine_affinity import on_its_engine  # noqa: PLC0415 - slow, and --help needs no Docker
 
     name = context.obj if name is None else name
@@ -62,7 +62,7 @@ def stack_option(*names: str, help_text: str) -> Any:
 STACK_HELP = "The stack; with only one, it may be left out."
 StackOption = Annotated[Stack, stack_option("--stack", help_text=STACK_HELP)]
 NameOption = Annotated[str | None, typer.Option("--stack", metavar="NAME", help=STACK_HELP, callback=lambda value: value)]
-"""For a stack that may not exist yet, and for groups of commands, which take it before or after the command: see `stack_of`."""
+"""--stack as a plain name: for a stack that may not exist yet, and for command groups. `stack_of` resolves it."""
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON for programs instead of text for people.")]
 
 
@@ -109,18 +109,18 @@ def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
     start_log(state_folder() / "log" / "redis-topologies.log", sys.argv[1:])
     use_docker_context()
     for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is not signal.SIG_IGN:  # as `nohup` wants it
+        if signal.getsignal(number) is not signal.SIG_IGN:  # respect `nohup`
             signal.signal(number, _interrupt)
     code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name)
     log.info("exit code %d", code)
-    gc.freeze()  # else Python visits every imported object before it exits, which adds a quarter to the time of the imports
+    gc.freeze()  # skip garbage collection at exit, which takes a quarter as long as the imports
     raise SystemExit(code)
 
 
 def _interrupt(number: int, _frame: FrameType | None) -> None:
     """SIGTERM and a closed terminal end a script like Ctrl-C, so that it cleans up."""
     if number == signal.SIGHUP:
-        signal.signal(number, signal.SIG_IGN)  # it comes twice: from the shell, and when the shell has ended
+        signal.signal(number, signal.SIG_IGN)  # SIGHUP comes twice: from the shell, and when the shell exits
     raise KeyboardInterrupt
 
 
@@ -159,7 +159,7 @@ def new_app(**options: Any) -> typer.Typer:
 
 
 def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
-    """What typer runs, with -v and the options for stacks of other projects."""
+    """Build the runnable command, adding -v, --project, --pulumi-stack and --outputs."""
     found = typer.main.get_command(_app(command))
     _add_project_options(found)
     add_verbose_option(found)

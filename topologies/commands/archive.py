@@ -1,4 +1,4 @@
-"""Points in time: which seconds can be restored, and a stack as it was at one of them. The backup agent archives them."""
+"""Point-in-time recovery from the archive that the backup agent writes."""
 
 from datetime import UTC, datetime
 from typing import Annotated
@@ -18,7 +18,7 @@ app = new_app(help=__doc__)
 
 
 def second_of(text: str) -> int:
-    """A moment as Unix seconds, or ISO 8601 (with a zone, or UTC); raises UsageError."""
+    """Parse Unix seconds or ISO 8601 (UTC without a zone) into Unix seconds. Raises UsageError."""
     if text.isdigit():
         return int(text)
     try:
@@ -34,7 +34,10 @@ def utc_time(second: int) -> str:
 
 @app.command("ranges")
 def show_ranges(stack: StackOption, as_json: JsonOption = False) -> None:
-    """Which seconds can be restored, of each shard and of all together; also from other stacks of this name."""
+    """Show the time ranges that can be restored, per shard and for the whole stack.
+
+    Archives of other stacks with the same name are listed too.
+    """
     backups = backups_of(stack)
     known = archived(backups)
     shards: dict[int, list[NodeArchive]] = {}
@@ -65,9 +68,9 @@ def restore(
         str | None, typer.Option("--owner", metavar="ID", help="Of several stacks called S the one with this owner id.")
     ] = None,
 ) -> None:
-    """Make a stack hold what --stack held at the end of a second, whatever the shape of both.
+    """Restore the data that --stack held at the end of a given second, into a stack of any shape.
 
-    It is closed to applications until its digest was found the same.
+    The target is closed to applications until its digest matches.
     """
     second = second_of(at)
     target = current_access(stack.project.stack(to) if to else stack)

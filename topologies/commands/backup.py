@@ -1,4 +1,4 @@
-"""Backups of a stack: made, listed, shown, verified, rehearsed, pruned.
+"""Creates, lists, verifies, rehearses and prunes the backups of a stack.
 
 usage: redis-topologies backup create --stack NAME [--json]        a snapshot of every shard, stored in the repository
        redis-topologies backup list --stack NAME [--json]          all backups, also failed ones
@@ -58,7 +58,7 @@ DigestOption = Annotated[
 
 
 def backups_of(stack: Stack) -> StackBackups:
-    """Where the backups of a stack lie, and how to reach its nodes; of one that is not up, what its spec says."""
+    """Return a stack's backup settings and access to its nodes. If it is not up, the settings come from its spec."""
     try:
         access = stack.access()
     except Unreachable:
@@ -113,7 +113,7 @@ def list_command(context: typer.Context, stack: NameOption = None, as_json: Json
 
 
 def cells(row: BackupSummary) -> Iterator[str]:
-    """One backup for the table."""
+    """Yield the table cells of one backup."""
     yield row.id
     yield "suspect" if row.suspicion and row.state == "complete" else row.state
     yield str(row.shards or "")
@@ -192,14 +192,14 @@ def verify_command(
 
 
 def digest_outcome(comparison: Comparison | None) -> str:
-    """What a verification did with the digest. One that is missing, or proves nothing, is replaced."""
+    """Describe the digest check of a verification. A missing or inconclusive digest is replaced by the new one."""
     if comparison is None or not comparison.equal:
         return "digest stored; there was none to compare with"
     return f"digest compared{not_compared(comparison.left_out, comparison.left_out_fields, comparison.left_out_values)}"
 
 
 def proven(backups: StackBackups, made: Manifest, report: Report) -> dict[str, Any]:
-    """The digest of a backup of a running stack, compared with what the catalogue has or noted there."""
+    """Compute a backup's digest, and compare it with the catalogue's or store it there. The stack must be up."""
     assert backups.access is not None  # noqa: S101 - callers ask first
     return verify_digest(backups, backups.access.inventory, made, report).to_data()
 
@@ -298,7 +298,7 @@ def show_rehearsal(done: dict[str, Any], as_json: bool) -> None:
 
 
 def not_due(backups: StackBackups, now: datetime) -> datetime | None:
-    """When the next rehearsal will be due; None when it is time. Raises UsageError for a stack without a schedule for them."""
+    """Return when the next rehearsal is due, or None if it is due now. Raises UsageError without `backup.rehearsal`."""
     settings = backups.settings
     if settings.rehearsal is None:
         raise UsageError(f"stack {backups.stack} has no schedule for rehearsals; set backup.rehearsal, or leave --if-due out")
@@ -308,7 +308,7 @@ def not_due(backups: StackBackups, now: datetime) -> datetime | None:
 
 @app.command("export-key")
 def export_key_command(context: typer.Context, stack: NameOption = None) -> None:
-    """Write the repository's password and secrets to standard output, readable with a passphrase."""
+    """Write the repository's password and secrets to standard output, encrypted with a passphrase."""
     backups = backups_of(stack_of(context, stack))
     sys.stdout.write(run_job(backups, protocol.ExportKey(passphrase(twice=True))))
     make_console(stderr=True).print("keep this text and the passphrase in different places, away from this machine")
@@ -330,7 +330,7 @@ def import_key_command(
 
 
 def passphrase(twice: bool) -> str:
-    """From the terminal without an echo, or one line of standard input."""
+    """Prompt for the passphrase on a terminal; otherwise read one line of standard input."""
     if not sys.stdin.isatty():
         return sys.stdin.readline().rstrip("\n")
     given = getpass.getpass("passphrase: ")
@@ -341,7 +341,7 @@ def passphrase(twice: bool) -> str:
 
 @contextmanager
 def progress_bars(console: Console) -> Iterator[Watch | None]:
-    """A bar per shard on a terminal; None elsewhere."""
+    """Yield a callback that draws a progress bar per shard, or None without a terminal."""
     columns = (TextColumn("{task.description}"), BarColumn(), DownloadColumn(), TransferSpeedColumn())
     with Progress(*columns, console=console, transient=True, disable=not console.is_terminal) as bars:
         tasks: dict[str, TaskID] = {}

@@ -30,7 +30,7 @@ def client_options(access: Access, node: NodeEntry, user: str, address: tuple[st
 
 
 def readable_ca(access: Access) -> str:
-    """The certificates for checking the servers, in a pipe, whose path the client can read as a file once."""
+    """Write the CA certificates to a pipe, and return a path from which the client can read them once."""
     reading, writing = os.pipe()
     os.write(writing, access.inventory.ca.encode())
     os.close(writing)
@@ -55,7 +55,7 @@ def default_node(access: Access) -> str:
         try:
             return primary_name(access)
         except CheckFailed:
-            pass  # none, or two: any node shows more
+            pass  # no primary, or two: fall back to any node
     with Fleet(access, access.inventory.data_nodes) as fleet:
         answers = fleet.each(lambda link: link.ask("PING"))
     answering = [name for name, answer in answers.items() if not isinstance(answer, ToolkitError)]

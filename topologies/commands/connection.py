@@ -64,7 +64,7 @@ def current_connection(stack: Stack, user: str) -> dict[str, Any]:
 
 
 def summary(connection: Mapping[str, Any], side: str) -> str:
-    """The connection for people, without the password."""
+    """Format the connection as readable text, with the password masked."""
     client = CLIENT_HINTS[connection["topology"]]
     if connection[side].get("address_remap") and connection["topology"] in ("sentinel", "cluster"):
         client += f", and give it {side}.address_remap from --json"

@@ -20,9 +20,9 @@ VERDICTS = {
 
 
 def main(as_json: JsonOption = False) -> ExitCode:
-    """Check Docker, images, kernel, disk and Pulumi, and say what helps. Changes nothing.
+    """Check Docker, images, kernel, disk and Pulumi, and suggest fixes. Changes nothing.
 
-    Ends with 69 when Docker does not answer, 10 when another check fails, 20 when one has no result.
+    Exits with 69 when Docker does not answer, 10 when another check fails, 20 when one has no result.
     """
     checks = list(check_machine(state_folder()))
     code = exit_code_of(checks)

@@ -167,7 +167,7 @@ def run_drill(
 
 
 def connection_now(connection: Mapping[str, Any], access: Access) -> Mapping[str, Any]:
-    """The URL of a plain replication may lead to a node that is no longer the primary."""
+    """Point the connection at the current primary. Only replication without an endpoint needs this."""
     is_direct = access.inventory.topology == "replication" and not access.inventory.declared.endpoint
     return with_primary(connection, access.inventory, primary_name(access)) if is_direct else connection
 
@@ -181,7 +181,7 @@ def progress_on(console: Console) -> Report:
 
 
 def read_origin(file: Path) -> str:
-    """The URL in a file, which keeps its password out of the arguments. Raises InvalidInput."""
+    """Read the PostgreSQL URL from a file, which keeps its password off the command line. Raises InvalidInput."""
     try:
         url = file.read_text(encoding="utf-8").strip()
         parse_postgres_url(url)
@@ -242,7 +242,7 @@ def heal(stack: StackOption) -> ExitCode:
     console, access = make_console(), stack.access()
     for line in (done := heal_stack(access)):
         console.print(line)
-    with drill_lock(access, "heal"):  # the keys of a drill that begins now would go, too
+    with drill_lock(access, "heal"):  # otherwise this could delete the keys of a drill that has just started
         problem = wait_until_healed(access, HEAL_SECONDS)  # only primaries can remove keys
         removed = remove_leftover_keys(access)
     for name, answer in removed.items():
@@ -258,7 +258,7 @@ def heal(stack: StackOption) -> ExitCode:
 
 
 def summary_of(journal: Journal, directory: Path) -> dict[str, Any]:
-    """What programs need to know."""
+    """Build the --json summary of a drill."""
     workloads = [asdict(use) for use, _ in worst_workload_results(journal.repetitions)]
     return {
         "drill": journal.drill.name,
@@ -274,7 +274,7 @@ def summary_of(journal: Journal, directory: Path) -> dict[str, Any]:
 
 
 def summary_without_journal(result: DrillResult, stack: str) -> dict[str, Any]:
-    """The same for a drill that did not run."""
+    """Build the --json summary of a drill that did not run."""
     reason = str(result.refusal or "interrupted before it began")
     return {
         "drill": result.request.drill.name,
@@ -290,7 +290,7 @@ def summary_without_journal(result: DrillResult, stack: str) -> dict[str, Any]:
 
 
 def show_summaries(summaries: Sequence[Mapping[str, Any]]) -> None:
-    """One line per drill."""
+    """Print one row per drill."""
     table = Table("drill", "result", "what happened", box=None, pad_edge=False, header_style="bold")
     for summary in summaries:
         table.add_row(summary["drill"], summary["result"], summary["summary"])
@@ -298,7 +298,7 @@ def show_summaries(summaries: Sequence[Mapping[str, Any]]) -> None:
 
 
 def show_journal(journal: Journal, directory: Path) -> None:
-    """The table at the end of a drill."""
+    """Print the figures and the result of a drill."""
     console = make_console()
     table = Table(title=f"{journal.drill.title} on {journal.stack}", title_justify="left", box=None, pad_edge=False)
     for name in ("figure", "min", "median", "max", "", "allowed"):
@@ -319,7 +319,7 @@ def show_journal(journal: Journal, directory: Path) -> None:
 
 
 def show_workloads(journal: Journal) -> None:
-    """What the users of each workload noticed, in its worst repetition."""
+    """Print each workload's result in its worst repetition."""
     results = worst_workload_results(journal.repetitions)
     if not results:
         return

@@ -43,7 +43,7 @@ def main(context: typer.Context, stack: NameOption = None) -> None:
 
 @app.command()
 def check(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
-    """Show what each host lacks, and what helps. Ends with 10 when something is missing."""
+    """Check each host and suggest fixes. Exits with 10 when something is missing."""
     stack, spec = _declared(context, stack)
     facts = read_hosts(spec.hosts, image_of(spec))
     provide_on_hosts([spec.hosts[one.name].docker for one in facts if one.problem is None], CLIENT_IMAGE)
@@ -73,7 +73,7 @@ def join(context: typer.Context, stack: NameOption = None) -> None:
 
 @app.command()
 def spread(context: typer.Context, stack: NameOption = None) -> None:
-    """Spread a cluster over the hosts again after failures: no two copies of a shard on one, and primaries evenly.
+    """Spread a cluster over the hosts again: a shard's copies on different hosts, and the primaries evenly.
 
     Primaries gather on hosts that have never failed; planned switchovers move them.
     """
@@ -87,13 +87,13 @@ def spread(context: typer.Context, stack: NameOption = None) -> None:
 
 @app.command()
 def drain(context: typer.Context, host: HostArgument, stack: NameOption = None) -> int:
-    """Empty a host for maintenance: its nodes move to others one after the other, each when all are in sync."""
+    """Empty a host for maintenance. Its nodes move to other hosts one at a time, with a wait for sync in between."""
     return host_changes.drain(stack_of(context, stack), host)
 
 
 @app.command()
 def resume(context: typer.Context, host: HostArgument, stack: NameOption = None) -> int:
-    """Let a drained host have its share of the nodes again."""
+    """Move a drained host's share of the nodes back to it."""
     return host_changes.resume(stack_of(context, stack), host)
 
 
@@ -104,8 +104,8 @@ def forget(
     stack: NameOption = None,
     accept_loss: Annotated[bool, typer.Option("--accept-loss", help="Also when no other host has a copy of its data.")] = False,
 ) -> int:
-    """Give up a host that never returns: its nodes are made anew on others, from the copies that are left there.
+    """Give up a host that is lost for good. Its nodes are recreated on other hosts from the remaining copies.
 
-    `local` is the machine with the backup agent: this one takes its place.
+    The host `local` is the machine with the backup agent; the machine that runs this command replaces it.
     """
     return host_changes.forget(stack_of(context, stack), host, accept_loss)

@@ -39,9 +39,9 @@ class Row:
 
 
 def main(as_json: JsonOption = False) -> ExitCode:
-    """List the stacks from spec files, and those of Pulumi programs: the one here, and all that a command has worked on.
+    """List the stacks of spec files, of the Pulumi program in this folder, and of programs used by earlier commands.
 
-    Ends with 10 when a stack that is up is degraded or down, and with 20 when the state of one is unknown.
+    Exits with 10 when a deployed stack is degraded or down, and with 20 when the state of one is unknown.
     """
     stacks, unreadable = known_stacks()
     rows = [*rows_of(stacks), *unreadable]
@@ -74,7 +74,7 @@ def known_stacks() -> tuple[list[Stack], list[Row]]:
 
 
 def rows_of(stacks: list[Stack]) -> list[Row]:
-    """One Docker engine after the other, because a process uses one at a time."""
+    """Check the stacks, grouped by Docker engine, because a process uses one engine at a time."""
     by_engine: dict[DockerEndpoint, list[Stack]] = {}
     rows = []
     for stack in stacks:
@@ -94,7 +94,7 @@ def _engine(stack: Stack) -> DockerEndpoint:
 
 
 def row_of(stack: Stack) -> Row:
-    """A stack that cannot be read is unknown, and does not hide the others."""
+    """Check one stack. An error gives the state unknown, so that the other stacks are still listed."""
     row = Row(stack.name, "")
     try:
         row = replace(row, source=str(stack.spec_file() if isinstance(stack, SpecStack) else stack.project.folder))

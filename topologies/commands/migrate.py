@@ -1,4 +1,4 @@
-"""Moves in from a running Redis or Valkey while applications go on writing.
+"""Migrate from a running Redis or Valkey while applications keep writing.
 
 A source can also be a stack: --from stack:NAME.
 
@@ -52,7 +52,7 @@ from topologies.stack.stack import Stack
 PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
 SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable
 STACK = "stack:"
-"""Beginning of a source that is a stack."""
+"""Prefix of a --from value that names a stack."""
 SECONDS_BETWEEN_LINES = 5.0
 
 app = new_app(help=__doc__)
@@ -93,7 +93,7 @@ class LoginFiles:
 
     @property
     def options(self) -> str:
-        """As they are written on a command line, each after a space."""
+        """The files as command-line options, each with a leading space."""
         named = {"--password-file": self.password, "--ca": self.authority, "--cert": self.certificate, "--key": self.key}
         return "".join(f" {option} {shlex.quote(str(path))}" for option, path in named.items() if path)
 
@@ -112,10 +112,10 @@ def plan(
     certificate: CertificateOption = None,
     key: KeyOption = None,
 ) -> None:
-    """Look at the source. Writes a spec for the stack, or compares the source with the one that it has.
+    """Inspect the source, and write a spec for the stack or check its existing one.
 
-    A new spec is STACK.yaml, in a checkout in configs/; without --to, it is printed.
-    Ends with 10 when `run` would refuse the source.
+    A new spec is written to STACK.yaml (in a checkout, under configs/); without --to, it is printed. Exits with 10 when `run`
+    would refuse the source.
     """
     if topology not in (None, *get_args(TopologyName)):
         raise UsageError(f"--topology is {topology}; use {', '.join(get_args(TopologyName))}")
@@ -149,7 +149,7 @@ def plan(
 
 
 def with_present_version(stack: Stack) -> Spec:
-    """The spec of a stack. A version that it leaves open is the deployed one, else the newest."""
+    """Return the stack's spec with an unset engine version resolved: to the deployed one, else the newest."""
     spec = stack.spec()
     if not spec.engine.is_version_open:
         return spec
@@ -170,7 +170,7 @@ def stack_problems(source: Source, stack: Stack) -> list[str]:
 
 
 def describe_source(source: Source, facts: SourceFacts) -> str:
-    """What a source is, in one line."""
+    """Summarise a source in one line."""
     keys = sum(facts.keys.values())
     shape = f"{facts.shards} shards" if facts.shards > 1 else facts.topology
     return (
@@ -191,7 +191,7 @@ def run(
     certificate: CertificateOption = None,
     key: KeyOption = None,
 ) -> None:
-    """Copy everything while the source is in use, pass on what changes, and compare both. Ends when the stack is in sync."""
+    """Copy all data while the source is in use, replicate its changes, and compare. Exits when the stack is in sync."""
     access, found = stack.access(), find(context, source, LoginFiles(password_file, authority, certificate, key))
     began = time.monotonic()
     with progress_output() as (say, report):
@@ -217,7 +217,7 @@ def cut_over_command(
     ] = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Stop writes on the source, bring the last changes, compare them, and open the stack."""
+    """Stop writes on the source, apply and compare the last changes, and open the stack."""
     access = stack.access()
     with progress_output() as (say, report):
         done = cut_over(access, are_stopped, say, report)
@@ -241,7 +241,7 @@ def back_command(
 
 @app.command("confirm")
 def confirm_command(stack: ToOption) -> None:
-    """End a migration after its cut-over: forget the source and its password. There is no return then."""
+    """End a migration after its cut-over: forget the source and its password. After that, `back` is impossible."""
     confirm(stack.access())
     make_console().print("the migration is over; switch the source off when nothing reads from it any more")
 
@@ -272,14 +272,14 @@ def show(done: Switch | None, result: str, as_json: bool) -> None:
 
 
 def not_compared(keys: int, fields: int) -> str:
-    """What a verdict does not cover."""
+    """Describe what the comparison leaves out."""
     counts = [f"{count:,} {what}" for count, what in ((keys, "keys"), (fields, "fields of hashes")) if count]
     expiring = f"copied, but not compared: up to {' and '.join(counts)} that were about to expire\n" if counts else ""
     return f"{expiring}neither copied nor compared: cached scripts, users, parameters, stream consumers that never got an entry"
 
 
 def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
-    """The source at an address; asks for the password when one is needed and none was given. Stacks have their own login."""
+    """Connect to the source, and prompt for a password if one is needed and missing. A `stack:` source needs none."""
     if url.startswith(STACK):
         name = url.removeprefix(STACK)  # not `stack_of`: the command stays on the Docker engine of the target
         return stack_as_source(project_of(context, name).stack(name).access())
@@ -327,7 +327,7 @@ def _read(file: Path) -> str:
 
 @contextmanager
 def progress_output() -> Iterator[tuple[Report, Watch]]:
-    """Prints phases, and how far the migration is: in a line that changes on a terminal, else every few seconds."""
+    """Yield callbacks that print phases and progress: a live line on a terminal, else a line every few seconds."""
     console = make_console(stderr=True)
     columns = (TextColumn("{task.description}"), TimeElapsedColumn())
     began = last = time.monotonic()
@@ -346,7 +346,7 @@ def progress_output() -> Iterator[tuple[Report, Watch]]:
 
 
 def describe(status: Status, seconds: float) -> str:
-    """One line about a migration that runs."""
+    """Format the progress of a migration as one line."""
     if status.expected or status.received:
         expected = f" of {status.expected / 1e6:,.0f}" if status.expected else ""
         return f"{status.phase}: {status.received / 1e6:,.0f}{expected} MB"

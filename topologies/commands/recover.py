@@ -40,7 +40,7 @@ def main(context: typer.Context, stack: NameOption = None) -> None:
 
 
 def _stack_and_owner(project: SpecProject | ProgramProject, name: str | None) -> tuple[Stack, str]:
-    """An older state of a program may be from a time when the stack was not up."""
+    """Find the stack and its owner id, even if the program's state dates from a time when the stack was not up."""
     if name and isinstance(project, ProgramProject) and name not in project.outputs():
         owners = {**without_record(project.home).owners, **created_by_program(project.home, project.home.export()).owners}
         if name in owners:

@@ -22,7 +22,7 @@ from topologies.repair.repair_stages import Assessment, RepairResult, assess, re
 from topologies.stack.lock import REPAIR
 
 REPORTS = Path("reports")
-"""In the folder of the project."""
+"""Default folder of repair records, relative to the project."""
 
 
 def main(
@@ -103,12 +103,12 @@ def show_result(console: Console, result: RepairResult, path: Path) -> None:
 
 
 def problem_json(problem: Problem) -> dict[str, Any]:
-    """A problem for programs."""
+    """Convert a problem for --json."""
     return {"kind": problem.kind, "text": problem.text}
 
 
 def assessment_json(assessment: Assessment) -> dict[str, Any]:
-    """Problems, steps and what is held back."""
+    """Build the --json output of a dry run."""
     return {
         "findings": [problem_json(problem) for problem in assessment.problems],
         "steps": [{"stage": step.stage, "text": step.text} for step in assessment.plan.steps],
@@ -117,7 +117,7 @@ def assessment_json(assessment: Assessment) -> dict[str, Any]:
 
 
 def result_json(result: RepairResult, path: Path | None) -> dict[str, Any]:
-    """What was found, done and left."""
+    """Build the --json output of a repair."""
     return {
         "found": [problem_json(problem) for problem in result.found],
         "did": result.did,

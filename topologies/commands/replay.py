@@ -81,13 +81,13 @@ def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Report) -
 
 
 def name_of(snapshots: Sequence[SnapshotFile]) -> str:
-    """A name for the copy: the same files have the same one, so that an interrupted copy goes on."""
+    """Derive the copy's name from its files, so that an interrupted copy of the same files resumes."""
     return f"files-{hashlib.sha256(''.join(one.source for one in snapshots).encode()).hexdigest()[:12]}"
 
 
 @contextmanager
 def telling() -> Iterator[tuple[Report, CopyProgress]]:
-    """Prints phases, and how many keys were copied: in a line that changes on a terminal, else every few seconds."""
+    """Yield callbacks that print phases and key counts: a live line on a terminal, else a line every few seconds."""
     console = make_console(stderr=True)
     columns = (TextColumn("{task.description}"), TimeElapsedColumn())
     keys = size = 0

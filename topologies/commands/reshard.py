@@ -33,7 +33,7 @@ from topologies.stack.lock import RESHARD
 from topologies.stack.stack import locks_of
 
 PRINT_SECONDS = 2.0
-"""Time between two lines of progress where no terminal shows a bar."""
+"""Interval between progress lines when the output is not a terminal."""
 
 app = new_app(invoke_without_command=True)
 StallOption = Annotated[
@@ -45,7 +45,7 @@ RateOption = Annotated[
 
 
 def limits(stall_ms: float, rate_mb: float | None) -> Limits:
-    """The options as limits of a move."""
+    """Convert --stall-ms and --rate-mb to seconds and bytes per second."""
     return Limits(stall_ms / 1000, rate_mb * 1e6 if rate_mb else None)
 
 
@@ -134,7 +134,7 @@ def parse_weights(text: str) -> dict[str, float]:
 
 
 def plan_json(proposal: Proposal) -> dict[str, Any]:
-    """The plan for programs; sizes are estimates in bytes, ranges of slots include both ends."""
+    """Convert the plan for --json. Sizes are estimates in bytes, and slot ranges are inclusive."""
     return {
         "goal": proposal.goal,
         "way": proposal.method,
@@ -153,7 +153,7 @@ def plan_json(proposal: Proposal) -> dict[str, Any]:
 
 
 def show_plan(console: Console, proposal: Proposal) -> None:
-    """Print the plan for people."""
+    """Print the plan as a table."""
     if not proposal.moves:
         console.print(f"nothing to move: {proposal.goal} already")
         return

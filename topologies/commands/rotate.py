@@ -1,4 +1,4 @@
-"""Replaces passwords, certificates or the certificate authority of a running stack, while applications go on."""
+"""Rotates the passwords, certificates or certificate authority of a running stack without downtime."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -35,8 +35,8 @@ def main(
 ) -> ExitCode:
     """Replace the passwords, the certificates or the certificate authority of a stack.
 
-    In a grace period applications change to the new password or authority, while the old one works, too. You may interrupt the
-    command at any time: the same one continues.
+    During a grace period both the old and the new password or authority work, so that applications can switch. If the command is
+    interrupted, run it again to resume.
     """
     if if_due == (what is not None):
         raise UsageError("say what to replace, for example `passwords`, or use --if-due")

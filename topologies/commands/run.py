@@ -38,12 +38,12 @@ FAULTS: dict[str, Callable[["Sandbox"], str]] = {
     "slow-link": lambda stack: stack.slow_link("primary"),
 }
 NETWORK_FAULTS = ("isolate-primary", "slow-link")
-"""They take effect only when a helper container has started."""
+"""Faults that take effect only once a helper container has started."""
 WARM_UP_SECONDS = 0.5
 HOLD_SECONDS = 3.0
 STOP_SECONDS = 10.0
 CANNOT_EXECUTE, NOT_FOUND, BY_SIGNAL = 126, 127, 128
-"""Exit codes, as shells have them."""
+"""The conventional exit codes of shells."""
 
 
 def main(
@@ -60,7 +60,7 @@ def main(
 ) -> int:
     """Start a sandbox, run a command with REDIS_URL and related variables, and remove the sandbox.
 
-    The exit code is that of the command, or 20 if it succeeded without meeting the fault.
+    The exit code is that of the command, or 20 if it succeeded but the fault did not reach it.
     """
     if fault is not None and fault not in FAULTS:
         raise UsageError(f"there is no fault {fault!r}; use {', '.join(FAULTS)}")
@@ -76,7 +76,7 @@ def main(
         return NOT_FOUND
     with sandbox(spec, **_fields(settings or [])) as stack:
         _require_fit(fault, stack)
-        if fault in NETWORK_FAULTS:  # the command must not run out while the image is built
+        if fault in NETWORK_FAULTS:  # build the image first, or the command could finish during the build
             with closing(docker_client(LOCAL_HOST)) as client:
                 provide_image(client, CLIENT_IMAGE)
         _say(f"{stack.name} is ready: {stack.topology}")

@@ -44,7 +44,7 @@ def main(
 
 
 def _unpublished(access: Access, to: str | None) -> Switched | None:
-    """A change of primary to `to` that has happened already, and of which the stack's URL does not know."""
+    """Detect that `to` is already the primary while the stack's URL still points at another node."""
     published = access.inventory.published_primary
     if to is None or published in (None, to) or sole_primary(observe(access)) != to:
         return None
@@ -52,7 +52,7 @@ def _unpublished(access: Access, to: str | None) -> Switched | None:
 
 
 def publish(stack: Stack, access: Access, name: str, report: Callable[[str], None]) -> bool:
-    """Let the URL of a plain replication lead to the node `name`; returns False when that failed."""
+    """Point the URL of a plain replication at the node `name`. Returns False if that failed."""
     inventory = access.inventory
     if inventory.published_primary is None:
         return True

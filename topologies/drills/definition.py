@@ -51,9 +51,10 @@ class FaultPlan(_Model):
 
 
 class LoadPlan(_Model):
-    """What the drill demands of its clients, whatever the user asked for. `acks: all` are all replicas that can be promoted.
-    `closed_loop`: a client plans its next request when the last one is answered. Then a busy machine makes clients slower, and no
-    request fails for that.
+    """Load settings of a drill, which override the user's options.
+
+    `acks: all` waits for all replicas that can be promoted. With `closed_loop`, a client schedules its next request only after
+    the last reply, so a busy machine slows the clients down instead of failing requests.
 
     Every second client opens a new connection after `reconnect_every` requests. Clients repeat a request that failed for up to
     `patience_seconds`, as applications should. The load ends only when it has sent `requests`.
@@ -96,12 +97,12 @@ class Drill(_Model):
 
     @property
     def changes_logins(self) -> bool:
-        """Whether passwords, certificates or ports are others afterwards."""
+        """Whether the drill changes passwords, certificates or ports."""
         return self.fault.do.startswith("rotate-") or self.fault.do == "enable-tls"
 
     @property
     def may_move_slots(self) -> bool:
-        """Whether slots may have other shards afterwards. A cluster that is made again for a restore shares them out evenly."""
+        """Whether slots may end up on other shards. A cluster that is recreated for a restore distributes them evenly."""
         return self.fault.do == "reshard" or self.kind == "data-loss"
 
     @property
@@ -111,7 +112,7 @@ class Drill(_Model):
 
     @property
     def changes_other_stack(self) -> bool:
-        """Such a drill runs only when it is named."""
+        """Whether the drill changes a second stack. `run-all` skips such drills."""
         return self.fault.do == "lose-site"
 
     @property

@@ -1,4 +1,4 @@
-"""Tells when a user's command has begun to use a stack. A fault that comes earlier proves nothing about it.
+"""Detects when a user's command starts to use a stack. An earlier fault proves nothing about the command.
 
 The servers see every client, also a short-lived one or one in a container, but cannot tell two applications apart. So a sign of
 use counts only if it was absent before the command started. On Linux, the command's own sockets count on a busy stack too.
@@ -43,7 +43,10 @@ def usage_of(info: str, client_list: str) -> Usage:
 
 
 def _is_application(client: dict[str, str]) -> bool:
-    """`default` is the user of a login by password alone, but also of every connection that has not logged in yet."""
+    """Whether a row of CLIENT LIST belongs to an application.
+
+    `default` is the user of a login by password alone, but also of every connection that has not logged in yet.
+    """
     if client["user"] == DEFAULT_USER and client["cmd"] in LOGIN_COMMANDS:
         return False
     return client["user"] not in SERVICE_USERS and "M" not in client["flags"]  # M: a replica's link to its primary
@@ -56,7 +59,10 @@ def signs_of_use(before: dict[str, Usage], after: dict[str, Usage]) -> set[str]:
 
 
 class FirstUse:
-    """Create it before the command starts. It first watches for `control_seconds` what other applications do."""
+    """Detects a command's first use of a stack.
+
+    Create it before the command starts: it first records the activity of other applications for `control_seconds`.
+    """
 
     def __init__(self, access: Access, control_seconds: float = 0.0) -> None:
         self._access = access
@@ -64,7 +70,7 @@ class FirstUse:
         self._signs_of_others = {sign for signs in self._watch("other applications", control_seconds) for sign in signs}
 
     def wait(self, is_running: Callable[[], bool], seconds: float = FIRST_USE_SECONDS, session: int | None = None) -> bool:
-        """Return whether the command used the stack before it ended or the time was up. `session` is that of its processes."""
+        """Return whether the command used the stack before its exit or the timeout. `session` is its POSIX session id."""
         inventory = self._access.inventory
         ports = {node.host_port for node in inventory.data_nodes}
         ports |= {listener.host_port for entry in inventory.endpoints for listener in entry.listeners}

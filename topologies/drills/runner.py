@@ -45,18 +45,18 @@ HISTORY = "history.jsonl"
 REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html", user_command.LOG)
 ROLES_NOT_CHECKED = "Roles after another `pulumi up`: not checked."
 TIDY_SECONDS = 20.0
-"""For how long a drill that ended early looks for its keys."""
+"""Timeout for removing the keys of a drill that ended early."""
 LASTS_UNTIL_HEALED = frozenset({"crash", "hang", "partition", "split", "power-loss", "quorum", "disk", "data-loss"})
 """Kinds of faults after which writes come back only with the heal, unless a replica takes over."""
 WHOLE_HOSTS = ("host", "zone")
 """Targets (`fault.target`) that are machines."""
 ENDS_SERVERS = frozenset({"kill", "kill-process", "lose-host", "kill-held", "stop", "remove", "rolling-restart"})
-"""What a drill does (`fault.do`) after which a server has only what is in its files."""
+"""Actions (`fault.do`) that end a server process, so that only its persisted data remains."""
 
 
 @dataclass(frozen=True)
 class DrillRequest:
-    """What the user asks for.
+    """The options of one drill run.
 
     `in_network`: clients run in the stack's network, else on this machine, through published ports. `patience_seconds`: how
     long the stack may take to become healthy before the drill is refused. `check_roles`: a `pulumi up` after the last
@@ -162,7 +162,7 @@ class DrillRunner:
             return HistoryFile(directory / HISTORY)
 
     def _run_repetition(self, number: int, history: HistoryFile) -> None:
-        """Whatever goes wrong is a problem in the journal, which then ends with this repetition."""
+        """Run one repetition. An error is recorded as a problem in the journal, and ends the drill."""
         try:
             if number > 1:
                 wait_until_steady(self._access, STEADY_SECONDS, self._report_progress)
@@ -231,14 +231,14 @@ class DrillRunner:
         self._spread_primaries()
 
     def _note_drift(self, observation: Observation) -> None:
-        """A drill shows what a stack does as it is, so its report says where that is not as declared."""
+        """Note in the report which settings differ from the spec, because the drill tests the stack as it runs."""
         with Fleet(self._access) as fleet:
             for drift in settings_drift(fleet, self._access, observation):
                 self._notes.append(f"Not as declared: {drift}")
                 self._report_progress(self._notes[-1])
 
     def _hand_back(self) -> None:
-        """The URL of a plain replication leads to one node, which may be a replica after the drill."""
+        """Switch back to the node that the URL of a plain replication points at; the drill may have demoted it."""
         published = self._access.inventory.published_primary
         if published is None or self._interrupted:
             return
@@ -248,7 +248,10 @@ class DrillRunner:
             self._notes.append(f"{published} could not take the role of primary back: {error}")
 
     def _spread_primaries(self) -> None:
-        """After failovers, the loss of one more Docker host may stop all others: the next drill would find only that."""
+        """Spread the primaries again if failovers have left the majority dependent on one Docker host.
+
+        Otherwise the next drill would only find that weakness.
+        """
         inventory = self._access.inventory
         if inventory.is_on_hosts and list(majority_warnings(observe(self._access), inventory)):
             try:
@@ -257,7 +260,7 @@ class DrillRunner:
                 self._notes.append(f"The primaries could not be spread over the hosts again: {error}")
 
     def _start_history(self, load: LoadProcesses, history: HistoryFile) -> None:
-        """The first record. All repetitions count from the same moment."""
+        """Write the first record, once: all repetitions share one clock origin."""
         if self._clock_origin is None:
             inventory, clock = self._access.inventory, load.clock
             self._clock_origin = clock.origin
@@ -273,7 +276,7 @@ class DrillRunner:
         return 0.0 if self._drill.kind in LASTS_UNTIL_HEALED else RECOVERY_SECONDS
 
     def _add_companions(self, targets: Sequence[NodeEntry], roles: Roles) -> tuple[NodeEntry, ...]:
-        """Replicas that are cut off together with their primary."""
+        """Extend the targets by the replicas that are cut off together with their primary."""
         count = self._drill.fault.companions
         companions = [
             one for node in targets if count for one in self._chance.sample(roles.in_shard("replica", node.shard), count)
@@ -302,14 +305,13 @@ class DrillRunner:
 
 
 def needs_takeover(drill: Drill, inventory: Inventory) -> bool:
-    """Whether the heal alone brings no primary back: without an append-only file, one that was killed waits until a person has
-    promoted a replica."""
+    """Whether the drill must promote a replica: in plain replication without AOF, a killed primary waits for a takeover."""
     kills_primary = drill.fault.do in ("kill", "kill-held") and drill.fault.target == "primary"
     return kills_primary and inventory.topology == "replication" and inventory.parameters["data"]["appendonly"] == "no"
 
 
 def criteria_of(request: DrillRequest, load: Load, inventory: Inventory) -> Criteria:
-    """What the history of a drill is judged by. The drill of the request must be the one for this topology."""
+    """Build the criteria for judging a history. `request.drill` must already be the result of `on_topology`."""
     drill, waits = request.drill, load.waits_for(inventory.replicas)
     return Criteria(
         kind=drill.kind,

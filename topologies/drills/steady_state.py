@@ -50,9 +50,9 @@ def require_steady(access: Access) -> Observation:
 
 
 def save_files(access: Access, observation: Observation) -> Observation:
-    """Let primaries write a snapshot that have changes in memory alone, because servers that are killed do not.
+    """Snapshot the primaries that have unsaved changes, because a killed server saves nothing.
 
-    Returns how the stack is after that.
+    Returns the observation after that.
     """
     if accepts_loss(access.inventory):
         return observation
@@ -61,7 +61,7 @@ def save_files(access: Access, observation: Observation) -> Observation:
 
 
 def require_other_copies(observation: Observation, inventory: Inventory, ends_all: bool) -> None:
-    """Raises CheckFailed when data of the user would be lost, because servers end that alone have it, in memory.
+    """Raise CheckFailed if the drill would end servers whose memory holds the only copy of the user's data.
 
     `ends_all`: all servers end together; otherwise replicas keep the data.
     """
@@ -83,7 +83,7 @@ def with_live_shards(access: Access, observation: Observation) -> Access:
 
 
 def current_roles(observation: Observation, inventory: Inventory) -> Roles:
-    """Who is primary of which shard."""
+    """Return the current primary of each shard."""
     return Roles(inventory, {node.shard: node.name for node in inventory.data_nodes if observation.of(node.name).is_primary})
 
 
@@ -139,7 +139,7 @@ def node_states(access: Access, moment: str, at: int, slots: Mapping[int, SlotRa
 
 
 def ask_quorum(access: Access, sentinels: Sequence[NodeEntry]) -> list[str]:
-    """What sentinels answer to the question whether they could agree on a failover, one sentence each."""
+    """Send SENTINEL CKQUORUM to each sentinel, and return one sentence per reply."""
     service = access.inventory.sentinel.service if access.inventory.sentinel else ""
 
     def ask(node: NodeEntry) -> str:

@@ -29,8 +29,11 @@ TAIL_LINES, LINE_CHARACTERS = 20, 500
 
 @dataclass(frozen=True)
 class UserCommand:
-    """`connection` is the stack's output. The command runs at least `warm_up_seconds` before the fault, and at most
-    `timeout_seconds` after the heal."""
+    """The shell command of `drill run --with`.
+
+    `connection` is the stack's output. The command runs at least `warm_up_seconds` before the fault, and at most
+    `timeout_seconds` after the heal.
+    """
 
     line: str
     connection: Mapping[str, Any] = field(repr=False)
@@ -42,7 +45,7 @@ class UserCommand:
 
 
 def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool, has_connected: bool) -> tuple[Verdict, str]:
-    """`exit_code` is negative for a signal. Pure."""
+    """Return the command's verdict and the sentence for the report. `exit_code` is negative for a signal. Pure."""
     ended = f"exited with code {exit_code}" if exit_code >= 0 else f"was ended by signal {-exit_code}"
     if not saw_fault:
         return Verdict.UNKNOWN, f"your command {ended} before the fault, so it proves nothing"
@@ -114,7 +117,7 @@ class RunningCommand:
 
 @contextlib.contextmanager
 def running(command: UserCommand) -> Iterator[RunningCommand]:
-    """The command with REDIS_URL and related variables. It is ended with the block, whatever happens."""
+    """Run the command with REDIS_URL and related variables, and stop it when the block exits."""
     with tempfile.TemporaryFile() as output, tempfile.NamedTemporaryFile("w", suffix=".crt") as ca_file:
         environment = without_connection(os.environ) | variables(command.connection, "host")
         if ca := command.connection.get("ca"):

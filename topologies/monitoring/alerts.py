@@ -23,27 +23,27 @@ GUIDE = "docs/guide/monitoring.md"
 RESTART_SECONDS = 60
 """How long a node may be away during planned work, such as its replacement."""
 COPY_BYTES_PER_SECOND = 50 * MIB
-"""How fast a new replica gets its data, at least."""
+"""The lowest expected speed of a full sync."""
 DISK_RESERVE_BYTES = 1024 * MIB
 """What has to be free on the disk on top of the room for new snapshots."""
 DEFAULT_LAG_SECONDS = 10
 DEFAULT_DETECTION_SECONDS = 5
-"""How long it takes at least to notice that a primary failed, where people do it."""
+"""The assumed minimum time to detect a failed primary where failover is manual."""
 PLANNED_PART = 0.6
-"""A shard that is without a primary for less than this part of that time is so on purpose."""
+"""A gap without a primary that is shorter than this share of the detection time counts as a planned switchover."""
 CROWDED = 0.8
 """Share of maxclients from which connections are running out."""
 STATUS = "redis-topologies status --stack $stack"
 UP = "redis-topologies up --stack $stack"
 LABELS = ("node", "shard", "docker_host", "err", "slave_ip", "cause", "job", "receiver")
-"""What texts may take from the series that raised the alert."""
+"""Labels of the firing series that an alert's texts may use."""
 AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_", "redis_endpoint_")
-"""Beginnings of metrics that only the monitoring container has."""
+"""Prefixes of metrics that only the monitoring container has."""
 
 
 @dataclass(frozen=True)
 class Alert:
-    """An alert of every stack for which `applies`.
+    """An alert rule for every stack whose spec satisfies `applies`.
 
     `condition` is PromQL and must hold for `seconds`. Names with $ are filled in: the values of `limits`, `$own` for the stack's
     selector, and in sentences `$value` and LABELS.
@@ -57,13 +57,13 @@ class Alert:
     command: str = STATUS
     applies: Callable[[Spec], bool] = lambda _spec: True
     shown_for: str = "0s"
-    """How long it stays after the condition has ended: for events."""
+    """How long the alert keeps firing after its condition has ended; for short events."""
     during: str = ""
     """Operations that cause the condition on purpose, as a regular expression. While one is under way, the alert is silent."""
 
     @property
     def is_urgent(self) -> bool:
-        """Whether it is evaluated every second, which costs more than all others together."""
+        """Whether the alert is evaluated every second. Those rules cost more than all others together."""
         return "redis_shard_without_primary" in self.condition
 
     @property
@@ -105,7 +105,7 @@ WRITES = "[a-z.]*(set|add|push|pop|incr|decr|del|rem|expire|append)[a-z]*|eval|e
 
 ALERTS = (
     Alert(
-        # Over some seconds, because on a busy machine the answers of a second may be missing.
+        # A window of 5 s, because a busy machine may miss single scrapes.
         "RedisNodeDown", "max_over_time(redis_node_up{$own}[5s]) == 0", "$restart", "warning",
         "$node of stack $stack has not answered for $restart s", during="restore",
     ),
@@ -237,7 +237,7 @@ or redis_instance_info{$own, kind="data", maxmemory_policy!="$eviction"}""",
 / redis_max_clients{{$own}} > {CROWDED}""",
         "15", "warning", "$node of stack $stack has {{$$value | humanizePercentage}} of the connections that it may have",
     ),
-    # Without a kept connection, the agent's own rejection is the only sign. Docker's proxy looks the same for a moment.
+    # Without an open connection, the only sign is that the agent is rejected. Docker's proxy can briefly look the same.
     Alert(
         "RedisConnectionsRejected",
         """\
@@ -294,7 +294,7 @@ or increase(redis_client_output_buffer_limit_disconnections_total{$own}[1m]) > 0
         "RedisMonitoringLockedOut", 'redis_node_obstacle{$own, cause=~"login|certificate"}', "30", "warning",
         "monitoring cannot connect to $node of stack $stack: the $cause is not accepted", during="restore|up",
     ),
-    # The disk of a host that is down is not missed.
+    # Disk metrics of a host that is down are not reported as missing.
     Alert(
         "RedisMetricsMissing",
         """\
@@ -311,7 +311,7 @@ or group by (stack, job, docker_host) (up{$own, job="disks"} == 0 and on (stack,
 
 
 def limits(spec: Spec) -> dict[str, str]:
-    """What is normal for a spec, by the names that alerts use."""
+    """Derive the alert thresholds from a spec, keyed by their $ names in the rules."""
     outage, planned = outage_seconds(spec), planned_gap_seconds(spec)
     values = {
         "restart": RESTART_SECONDS,
@@ -369,7 +369,7 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
 
 
 def _heartbeat(stack: str) -> dict[str, Any]:
-    """An alert that fires for as long as the stack is watched. It has no label `stack`, so no list or silence has it."""
+    """An alert that fires while the stack is monitored. It has no `stack` label, so alert lists and silences skip it."""
     return {
         "alert": "RedisMonitoringHeartbeat",
         "expr": f'group(count_over_time(redis_node_up{{stack="{stack}"}}[1m]))',

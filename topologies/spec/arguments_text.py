@@ -14,7 +14,7 @@ ONLY_IN: Mapping[str, tuple[str, ...]] = {
     "replicas": ("replication", "sentinel", "cluster"),
     "replication": ("replication", "sentinel", "cluster"),
 }
-"""Top-level fields that mean something for some topologies only."""
+"""Top-level fields that apply to some topologies only."""
 HEADER = '''"""The fields of a spec as typed arguments. Written by `python -m topologies.spec.schema`; do not edit."""
 
 # fmt: off
@@ -44,7 +44,7 @@ def _class_name(definition: str) -> str:
 
 
 def _by_use(sections: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
-    """Sections after those that they refer to."""
+    """Yield the sections in dependency order."""
     done: set[str] = set()
 
     def visit(name: str) -> Iterator[tuple[str, Any]]:

@@ -41,7 +41,7 @@ def policy_of(spec: Spec) -> FailurePolicy:
 
 
 def objectives_of(spec: Spec) -> Objectives:
-    """The objectives of a spec, completed by the defaults. A drill may have some of its own in between."""
+    """The objectives of a spec, completed by the defaults. A drill's own objectives are not included."""
     return spec.objectives.with_defaults(default_objectives(policy_of(spec)))
 
 

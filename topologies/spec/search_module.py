@@ -14,16 +14,22 @@ INDEX_COMMANDS = {
 }
 """Commands of applications (Redis OM, RedisVL) that the module puts in @admin or @dangerous, by the end of its path."""
 FIRST_TO_DIAL_ADDRESSES = (8, 10)
-"""Before this Redis, Search reaches the other shards by the name that they announce to clients."""
+"""Before this Redis version, Search connects to the other shards by the name that they announce to clients."""
 
 
 def index_commands(spec: Spec) -> list[str]:
-    """Empty without the module: a server does not start if its ACL file names an unknown command."""
+    """Return the Search commands to allow for applications.
+
+    The list is empty without the module: a server does not start if its ACL file names an unknown command.
+    """
     return [command for module, commands in INDEX_COMMANDS.items() if _loads(spec, module) for command in commands]
 
 
 def search_notes(spec: Spec) -> Iterator[str]:
-    """For a spec whose engine is settled. Not a refusal, because the official images load Search unasked."""
+    """Warn if Search cannot reach the other shards. The spec's engine must be resolved.
+
+    This is not a refusal, because the official images load Search by default.
+    """
     name, version = spec.network.announce, version_key(spec.engine.version)
     if not name or not _loads(spec, REDIS_SEARCH) or version >= FIRST_TO_DIAL_ADDRESSES or spec.shard_count == 1:
         return

@@ -18,7 +18,7 @@ class SandboxFactory:
         self.sandboxes: list[Sandbox] = []
 
     def __call__(self, spec: SpecSource = None, /, **fields: Any) -> Sandbox:
-        """Start a new sandbox from the arguments of `sandbox`. It lasts until the session ends, and only you reset it."""
+        """Start a new sandbox from the arguments of `sandbox`. It lasts until the session ends, with no automatic reset."""
         source = source_in(self._folder, fields.pop("spec", spec))
         with self._report_errors():
             stack = self._held.enter_context(sandbox(source, **fields))

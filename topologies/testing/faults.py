@@ -40,7 +40,7 @@ HEALTHY_SECONDS = 60.0
 START_SECONDS = 1.0
 POLL_SECONDS = 0.02
 PROBE = ("ECHO", "x" * 8192)
-"""More than a slow link lets through at once."""
+"""A request that exceeds the burst size of a slow link."""
 PROBE_TIMEOUTS = Timeouts(connect_seconds=0.1, command_seconds=0.1)
 
 log = logging.getLogger(__name__)
@@ -57,11 +57,11 @@ class ActiveFaults:
         """Nodes that are crashed, hung or isolated."""
         self._has_lost_primary = False
         self._roles = Roles(access.inventory, {node.shard: node.name for node in access.inventory.data_nodes if node.member == 1})
-        """As they were last seen. A shard without a primary that answers keeps the one that it had."""
+        """The last observed roles. A shard with no reachable primary keeps its last known one."""
         self._slots: dict[int, Sequence[tuple[int, int]]] = {}
 
     def choose(self, target: str, key: Key) -> tuple[NodeEntry, ...]:
-        """The nodes that a target means now. Raises UsageError if there are none, or a fault has taken one away."""
+        """Resolve a target to nodes. Raises UsageError if there are none, or one is already crashed, hung or isolated."""
         shard = self._shard_of(key)
         inventory = self._roles.inventory
         if re.fullmatch(r"(node|sentinel)(-\d+)+", target):
@@ -120,7 +120,7 @@ class ActiveFaults:
         return done
 
     def kill_stuck_nodes(self) -> None:
-        """Crash the nodes that do not answer without a fault, so that healing restarts them.
+        """Kill nodes that are unresponsive without an injected fault, so that healing restarts them.
 
         A script that never ends, a pause of all clients or a changed password of `admin` leaves no other way.
         """
@@ -144,7 +144,7 @@ class ActiveFaults:
         wait_until("a failover", lambda: failover_problem(self._access, self._away), seconds, POLL_SECONDS)
 
     def heal(self, hurry: bool = False) -> None:
-        """Undo all faults, the last one first. With `hurry`, returning nodes are told to follow their primary at once."""
+        """Undo all faults in reverse order. With `hurry`, demote returning primaries without waiting for the sentinels."""
         inventory = self._access.inventory
         is_manual = inventory.topology == "replication"
         if is_manual and self._roles.primaries.get(1) in self._away and self._primary_needs_takeover():
@@ -170,7 +170,7 @@ class ActiveFaults:
             hand_back(self._access, published, log.info)
 
     def _problem(self) -> str | None:
-        """What is wrong with the nodes and the endpoint. What a test does with its data, such as filling the memory, is not."""
+        """Return the first problem of the nodes or the endpoint. Effects of a test's data, such as full memory, are ignored."""
         observation = observe(self._access)
         problems = shape_problems(observation, self._access.inventory) or endpoint_problems(self._access, observation)
         return next((problem.text for problem in problems), None) or unanswered_ping(observation)
@@ -188,12 +188,15 @@ class ActiveFaults:
         return f"{done}: {fault.evidence()}"
 
     def _probe(self, targets: Targets) -> None:
-        """Faults of the network are proven by packets, and an idle node sends few. The probe is expected to time out."""
+        """Send traffic to the targets: packet counters prove a network fault, and an idle node sends little.
+
+        The probe is expected to time out.
+        """
         with Fleet(self._access, targets, timeouts=PROBE_TIMEOUTS) as fleet:
             fleet.each(lambda link: link.ask(*PROBE))
 
     def _shard_of(self, key: Key) -> int:
-        """Look who is primary, and return the shard that holds a key; without a key, the first one that has slots."""
+        """Refresh roles and slots, and return the shard that holds `key`; without a key, the first one that has slots."""
         observation = observe(self._access)
         inventory = steady_state.with_live_shards(self._access, observation).inventory
         found = steady_state.current_roles(observation, inventory).primaries
@@ -212,7 +215,7 @@ class ActiveFaults:
 
     @property
     def _serving(self) -> Roles:
-        """Without primaries that a reshard has emptied: they have no vote, and nobody replaces them."""
+        """The roles without primaries that a reshard has emptied, which neither vote nor fail over."""
         primaries = {shard: name for shard, name in self._roles.primaries.items() if shard in self._slots or not self._slots}
         return Roles(self._roles.inventory, primaries)
 
@@ -221,7 +224,7 @@ class ActiveFaults:
         return {name for fault in self._faults if isinstance(fault, KillAndKeepDown) for name in fault.names}
 
     def _reconnect(self, started: set[str]) -> None:
-        """A node that takes long to answer is left to itself."""
+        """Speed up the reconnection of restarted nodes. A node that is slow to answer reconnects by itself later."""
         inventory, wait = self._access.inventory, Wait("the servers that were started", START_SECONDS, POLL_SECONDS)
         with Fleet(self._access) as fleet:
             while True:
@@ -232,13 +235,13 @@ class ActiveFaults:
                 log.warning("%s", refusal)
 
     def _primary_needs_takeover(self) -> bool:
-        """Without an append-only file, a crashed primary does not start while a replica still has its data."""
+        """Whether healing needs a takeover: without AOF, a crashed primary does not start while a replica has its data."""
         inventory = self._access.inventory
         has_successor = any(node.name not in self._away for node in inventory.data_nodes)
         return self._roles.primaries[1] in self._crashed and has_successor and not inventory.declared.uses_aof
 
     def _demote(self, returning: set[str], observation: Observation) -> None:
-        """Let returning primaries follow the node that has replaced them."""
+        """Make returning primaries replicas of the node that has replaced them."""
         inventory = self._access.inventory
         name = watched_primary(observation, inventory) if inventory.sentinels else self._roles.primaries.get(1)
         if name is None:

@@ -16,7 +16,7 @@ log = logging.getLogger(__name__)
 
 
 class SandboxPool:
-    """At most `size` sandboxes; the least recently used one makes room. Spec files are relative to `folder`."""
+    """An LRU cache of at most `size` sandboxes. Spec files are relative to `folder`."""
 
     def __init__(self, size: int, folder: Path) -> None:
         self._size, self._folder = max(1, size), folder
@@ -48,6 +48,6 @@ class SandboxPool:
         return self
 
     def __exit__(self, *_: object) -> None:
-        with ExitStack() as everything:  # goes on after an error or Ctrl-C
+        with ExitStack() as everything:  # removes the others even after an error or Ctrl-C
             for _stack, held in self._kept.values():
                 everything.push(held)

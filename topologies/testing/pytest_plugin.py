@@ -65,7 +65,7 @@ def _fields(node: pytest.Item) -> dict[str, Any]:
 
 @pytest.fixture(scope="session")
 def _redis_sandbox_pool(pytestconfig: pytest.Config) -> Iterator["SandboxPool"]:
-    """Each xdist worker is a session of its own, so workers never share a sandbox."""
+    """The session's pool. Each xdist worker has its own session, so workers never share a sandbox."""
     from topologies.testing.pool import SandboxPool  # noqa: PLC0415
 
     with SandboxPool(int(pytestconfig.getini(KEEP)), pytestconfig.rootpath) as pool:

@@ -67,7 +67,7 @@ class Sandbox:
 
     @property
     def has_production_rights(self) -> bool:
-        """Whether the application may send only what it may in production, as in every sandbox from a spec file."""
+        """Whether the application has production's ACL rules, as in every sandbox from a spec file."""
         return APPLICATION_USER not in self.access.inventory.declared.users
 
     def client(self, user: str = APPLICATION_USER, **options: Any) -> Redis | RedisCluster:
@@ -102,7 +102,7 @@ class Sandbox:
         return self._faults.isolate(self._faults.choose(target, key))
 
     def slow_link(self, target: str = "primary", *, key: str | bytes | None = None, kilobits: int = 256) -> str:
-        """Limit what a node sends to so many kilobits per second."""
+        """Limit a node's outgoing traffic to `kilobits` per second."""
         return self._faults.slow_link(self._faults.choose(target, key), kilobits)
 
     def restart(self, target: str = "primary", *, key: str | bytes | None = None) -> str:
@@ -138,7 +138,7 @@ class Sandbox:
         self._faults.heal()
 
     def wait_until_healthy(self, seconds: float = WAIT_SECONDS) -> None:
-        """Let a failover that is due happen, undo all faults, and wait until all nodes agree and are in sync."""
+        """Wait for a pending failover, undo all faults, and wait until all nodes agree and are in sync."""
         if self._faults.why_no_failover() is None:
             self.wait_for_failover(seconds)
         self.heal()

@@ -1,4 +1,4 @@
-"""The spec of a sandbox: a production spec made small and fast, under the fields that the test names."""
+"""Builds the spec of a sandbox: a production spec made small and fast, overridden by the test's fields."""
 
 import re
 from collections.abc import Mapping
@@ -19,7 +19,7 @@ SpecSource = str | PathLike[str] | None
 
 TOPOLOGIES: tuple[str, ...] = get_args(TopologyName)
 DETECTION_SECONDS = 2
-"""With less, a busy CI machine causes failovers that no test asked for."""
+"""The failure detection timeout. With less, a busy CI machine causes spurious failovers."""
 FOR_TESTS: Mapping[str, Mapping[str, Any]] = {
     "replication": {"endpoint": {}},
     "sentinel": {
@@ -47,7 +47,10 @@ def source_in(folder: Path, source: SpecSource) -> SpecSource:
 
 
 def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any]:
-    """Raises InvalidInput for a file that is not a valid spec. The result is checked when the stack is created."""
+    """Merge the source, the settings for tests and `fields` into the spec of a sandbox.
+
+    Raises InvalidInput for a file that is not a valid spec. The result is checked when the stack is created.
+    """
     asked = standard_spelling(_with_engine_section(fields))
     base: dict[str, Any] = {"topology": source or "standalone"}
     if is_file(source):
@@ -58,7 +61,7 @@ def sandbox_spec(source: SpecSource, fields: Mapping[str, Any]) -> dict[str, Any
     if isinstance(engine := asked.get("engine"), Mapping) and engine.keys() & {"name", "version", "image"}:
         base["engine"] = _without(base.get("engine", {}), *OF_ONE_IMAGE)
     for_tests = FOR_TESTS.get(str(topology), {})
-    if _names_search(_merged(base, asked).get("engine")):  # it would dial the other shards at localhost
+    if _names_search(_merged(base, asked).get("engine")):  # Search would dial the other shards at localhost
         for_tests = _without(for_tests, "network")
     return _merged(_merged(base, for_tests), asked)
 
@@ -85,7 +88,7 @@ def _made_small(file: Path) -> dict[str, Any]:
 
 
 def _read(file: Path) -> dict[str, Any]:
-    """Problems of sections that are left out do not count: they may need files or secrets that only production has."""
+    """Read and check a spec file. Problems in LEFT_OUT are ignored: those sections may need production's files or secrets."""
     text = read_text(file)
     problems = parse_spec(text, source=str(file)).findings.problems
     SpecFindings(tuple(found for found in problems if found.path.partition(".")[0] not in LEFT_OUT)).raise_if_invalid(str(file))

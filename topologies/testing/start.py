@@ -59,7 +59,10 @@ def _ca_file(name: str) -> Path:
 
 
 def _require_local_engine() -> None:
-    """Ports are published on the engine's loopback address. On this machine, the same ports may belong to a real stack."""
+    """Raise DockerUnavailable for a remote Docker engine.
+
+    Ports are published on the engine's loopback address. On this machine, the same ports may belong to a real stack.
+    """
     address = address_of()
     if is_local(address):
         return
@@ -79,5 +82,5 @@ def _remove_abandoned() -> None:
             try:
                 remove_sandbox(client, name)
                 _ca_file(name).unlink(missing_ok=True)
-            except (CheckFailed, OSError) as error:  # not in this sandbox's way
+            except (CheckFailed, OSError) as error:  # a leftover does not block the new sandbox
                 log.warning("%s was left by a process that was killed: %s", name, error)

@@ -1,4 +1,4 @@
-"""What a throwaway stack takes over from a spec: nothing that leads to a real stack, its backups, receivers or hosts. Pure."""
+"""Isolates a throwaway stack: strips whatever leads to a real stack, its backups, receivers or hosts. Pure."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -18,7 +18,7 @@ CONNECTION_VARIABLES = (
 
 
 def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """The topology, engine, sizes and settings of a spec, which may be as a user wrote it or as an inventory has it."""
+    """Keep only the topology, engine, sizes and settings of a spec, whether it comes from a user or an inventory."""
     given = standard_spelling(spec)
     kept = {name: value for name, value in given.items() if name not in LEFT_OUT}
     if isinstance(tls := given.get("tls"), Mapping):  # the key of a real authority must not sign for a throwaway stack
@@ -29,12 +29,12 @@ def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def without_connection(environment: Mapping[str, str]) -> dict[str, str]:
-    """No topology sets all connection variables, so those of another stack would reach a command beside the new ones."""
+    """Drop inherited connection variables. No topology sets them all, so those of another stack could leak through."""
     return {name: value for name, value in environment.items() if name not in CONNECTION_VARIABLES}
 
 
 def copied_spec(stored: Mapping[str, Any], engine: Engine | None = None) -> dict[str, Any]:
-    """The spec that any release has stored in an inventory or a backup, for a copy. `engine` is what the stack really runs."""
+    """Turn a stored spec of any release (inventory or backup) into the spec of a copy. `engine` is what the stack runs."""
     data = stored_spec(stored).as_data()
     data["users"].pop(APPLICATION_USER, None)  # a sandbox with all rights has this entry, which no spec may have
     if engine:

@@ -48,7 +48,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class ThrowawayStack:
-    """A throwaway stack that is ready. `connection` is what a real stack has as its output of that name."""
+    """A throwaway stack that is ready. `connection` has the format of a real stack's output `connection`."""
 
     access: Access
     connection: Mapping[str, Any] = field(repr=False)
@@ -106,7 +106,10 @@ def throwaway_stack(
 
 
 def _start(client: Any, pool: Executor, plan: Plan, held: ExitStack) -> ThrowawayStack:
-    """Primaries start first: those of a cluster refuse writes for two seconds, and everything else fits into that time."""
+    """Create volumes and containers, and wait until the stack is ready.
+
+    Primaries start first: in a cluster they refuse writes for two seconds, and the remaining work fits into that time.
+    """
     secrets = _new_secrets(plan)
     endpoints = [endpoint_description(plan, entry) for entry in planned_endpoints(plan)]
     containers = [leased(found) for found in (*(node_description(plan, node) for node in plan.nodes), *endpoints)]

@@ -37,7 +37,7 @@ OF_ALL_NODES = (
     "test_clients.py",
     "test_endpoint.py",
 )
-"""How nodes work together. While a Docker host is down, they would tell that again for every node."""
+"""Checks that involve all nodes. They are left out while a Docker host is down, or each would report that outage again."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -102,7 +102,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """One test per node of the inventory, but on hosts that do not answer (`test_hosts.py` tells those)."""
+    """Generate one test per node, except for nodes on unreachable hosts, which `test_hosts.py` reports."""
     inventory = access_of(metafunc.config).inventory
     members = {"node": inventory.nodes, "data_node": inventory.data_nodes, "sentinel": inventory.sentinels}
     for name in PARAMETERS:
@@ -136,7 +136,7 @@ def engines(pytestconfig: pytest.Config) -> dict[str, docker.DockerClient]:
 
 @pytest.fixture(scope="session")
 def silent_hosts(pytestconfig: pytest.Config) -> dict[str, Unreachable]:
-    """Why other Docker hosts do not answer."""
+    """The errors of the Docker hosts that do not answer, by name."""
     return {name: engine for name, engine in engines_of(pytestconfig).items() if isinstance(engine, Unreachable)}
 
 

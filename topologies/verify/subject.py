@@ -120,7 +120,7 @@ class Subject:
 
     @cached_property
     def host(self) -> Host:
-        """Commands inside the container, as the container's own user."""
+        """A testinfra host that runs commands in the container, as the container's own user."""
         return Host(self._shell)
 
     def shell(self, script: str) -> str:
@@ -179,7 +179,7 @@ class Subject:
         return self.ask("ACL", "DRYRUN", user, *command.split()) == "OK"
 
     def ensure_ours(self) -> None:
-        """Raises NotOurs when another server answers at this node's address."""
+        """Fail if another server answers at this node's address."""
         if self.entry.is_sentinel:
             return
         title = str(self.config("proc-title-template"))

@@ -32,10 +32,11 @@ Targets = Sequence[NodeEntry]
 
 @dataclass(frozen=True)
 class Scene:
-    """What faults need to know about the drill. `clients_in_network`: clients run in the stack's network, not on this machine.
+    """The context that a fault gets from the drill.
 
-    `probe_keys` is a key in each shard that no client uses. `renew_logins` gives the clients new passwords and certificates,
-    which each uses from a random moment within so many seconds. `power` switches Docker hosts off and on.
+    `clients_in_network`: clients run in the stack's network, not on this machine. `probe_keys` returns an unused key of a shard.
+    `renew_logins` gives the clients new passwords and certificates; each switches at a random moment within the given seconds.
+    `power` switches Docker hosts off and on.
     """
 
     containers: StackContainers
@@ -46,7 +47,7 @@ class Scene:
     renew_logins: Callable[[Access, float], None]
     power: PowerSwitch | None = None
     has_host_clients: bool = False
-    """The user's own command runs on this machine, wherever the drill's clients are."""
+    """Whether the user's command (--with) runs. It is always on this machine, wherever the drill's clients are."""
 
 
 def create_fault(drill: Drill, scene: Scene, targets: Targets) -> Fault:
@@ -120,4 +121,4 @@ FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     ),
     "reshard": lambda scene, _plan, targets: Reshard(scene.containers, targets, scene.access, scene.report_progress),
 }
-"""By the name that drill files use in `fault.do`."""
+"""Fault constructors by the name that drill files use in `fault.do`."""

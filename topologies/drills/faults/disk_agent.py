@@ -1,4 +1,4 @@
-"""What drills do to test disks, inside a helper container. It is passed to `python3 -c`, so it uses the standard library alone.
+"""Creates and breaks test disks in a helper container. It is passed to `python3 -c`, so it uses only the standard library.
 
 hold COUNT MEGABYTES   create so many disks, print their loop devices as JSON, and keep them until the container ends
 cut                    cut the power of the disk at /data; print the size of every file before that
@@ -33,7 +33,7 @@ WITHOUT_JOURNAL = 2
 
 
 def hold(count: str, megabytes: str) -> None:
-    """The kernel removes the disks when this process has ended and nobody has them mounted: nothing can be left behind."""
+    """Create loop disks and keep them open. The kernel removes them once this process has exited and they are unmounted."""
     os.mknod(LOOP_CONTROL, 0o20600, os.makedev(10, 237))
     control = os.open(LOOP_CONTROL, os.O_RDWR)
     devices = []
@@ -58,7 +58,7 @@ def _attach(image: Path, control: int) -> str:
         try:
             fcntl.ioctl(loop, LOOP_SET_FD, os.open(image, os.O_RDWR))
         except OSError:
-            os.close(loop)  # somebody else was faster
+            os.close(loop)  # another process took this device
             continue
         fcntl.ioctl(loop, LOOP_SET_STATUS64, LOOP_INFO.pack(*[0] * 8, DETACH_WHEN_UNUSED, str(image).encode(), b"", b"", 0, 0))
         return device
@@ -73,7 +73,7 @@ def sizes() -> None:
 
 
 def cut() -> None:
-    """Whatever was not synced is lost, and every access fails from now on, until the disk is mounted again."""
+    """Simulate a power cut: unsynced data is lost, and every access fails until the disk is mounted again."""
     sizes()
     fcntl.ioctl(os.open(DATA, os.O_RDONLY), SHUTDOWN, struct.pack("I", WITHOUT_JOURNAL))
 

@@ -1,4 +1,4 @@
-"""Switches TLS on while applications go on, and off again."""
+"""Switches TLS on under load, and off again."""
 
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -16,12 +16,12 @@ from topologies.stack.stack import Stack, origin_of
 
 SETTING = "tls"
 CHANGE_SECONDS = 5.0
-"""In this time all clients change to the other ports, each at a random moment."""
+"""The window in which clients switch ports, each at a random moment."""
 PROBE_SECONDS = 1.0
 
 
 class EnableTls(Fault):
-    """`tls: preferred`, then `required`, as docs/guide/tls.md says. Healing goes back the same way."""
+    """Sets `tls: preferred`, then `required`, as in docs/guide/tls.md. Healing reverses the steps."""
 
     name: ClassVar[str] = "enable-tls"
     no_effects: ClassVar[str] = "nodes were replaced one by one, as planned"
@@ -52,7 +52,7 @@ class EnableTls(Fault):
         return "TLS was switched on, and plaintext off"
 
     def _switch(self, mode: str | None) -> None:
-        """Declare another mode; None is what the user has declared."""
+        """Override `tls` and update the stack. None removes the override."""
         self._stack.override({SETTING: mode})
         wanted = mode or "off"
         result = update_stack(self._stack, changes={SETTING: wanted})
@@ -72,7 +72,7 @@ class EnableTls(Fault):
         return "every node accepts TLS and refuses plaintext"
 
     def unwanted_effects(self) -> Mapping[str, str] | None:
-        """None but failed requests: containers are replaced for their new ports, each primary after a switchover.
+        """Count only failed requests: containers must be replaced for their new ports, each primary after a switchover.
 
         Without a replica there is no switchover, so clients are meant to notice the restart.
         """

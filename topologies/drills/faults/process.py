@@ -26,7 +26,7 @@ FIND_SERVER = (
 
 
 def signal_server(containers: StackContainers, node: NodeEntry, signal: str) -> str:
-    """Send a signal to the server of a node, from inside its container, so that Docker does not count it as its own doing.
+    """Signal a node's server from inside its container, so that Docker's restart policy still applies.
 
     Returns the process ids. The container may end with the server, before the shell that killed it does.
     """
@@ -92,7 +92,7 @@ def ensure_all_running(containers: StackContainers, nodes: Sequence[NodeEntry]) 
 
 
 class Kill(Fault):
-    """SIGKILL to the server, with the container's restart policy in force: it may be back before anybody noticed."""
+    """SIGKILL to the server, with the container's restart policy in force. It may restart before the failure is detected."""
 
     name: ClassVar[str] = "kill"
 
@@ -130,7 +130,7 @@ class Kill(Fault):
 
 
 class KillAndKeepDown(Fault):
-    """SIGKILL to everything in the container, which then stays down: Docker does not restart what it was told to kill."""
+    """SIGKILL to the whole container. It stays down, because Docker does not restart a container after `docker kill`."""
 
     name: ClassVar[str] = "kill-held"
 
@@ -172,7 +172,7 @@ class Hang(Fault):
 
 
 class HangUntilRestart(Hang):
-    """Healed by a restart: a primary that was replaced by hand would go on as primary if it were resumed."""
+    """A hang that is healed by a restart: after a manual takeover, a resumed primary would still act as primary."""
 
     def heal(self) -> str:
         restarted = self.containers.each(self.targets, lambda node: restart_hung_server(self.containers, node))

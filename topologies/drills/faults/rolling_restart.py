@@ -18,7 +18,7 @@ HEALTHY_SECONDS = 60.0
 
 
 class _Restart(Fault):
-    """The evidence is that every target ended with exit code 0."""
+    """Base of the restart faults. Their evidence is that every target exited with code 0."""
 
     name: ClassVar[str] = "rolling-restart"
 
@@ -42,7 +42,7 @@ class _Restart(Fault):
 
 
 class RollingRestart(_Restart):
-    """What `up` does for a parameter that servers read only at their start."""
+    """Restarts the nodes as `up` does for a parameter that servers read only at startup."""
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report: Report) -> None:
         super().__init__(containers, targets)

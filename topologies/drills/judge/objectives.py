@@ -69,7 +69,7 @@ def objectives_of(inventory: Inventory, drill: Objectives | None = None, waits: 
 class Measured:
     """The figures of one repetition; None where a figure is not known. Times in seconds.
 
-    `lost` and `two_primaries` are the least that happened: if they are not complete, more may have happened unobserved.
+    `lost` and `two_primaries` are lower bounds unless their `_is_complete` field is true.
     """
 
     kind: FaultKind
@@ -89,9 +89,9 @@ class Measured:
     stalled: float = 0.0
     """For how long the machine stalled during the load."""
     copies_waited: float = 0.0
-    """For how long work may have waited for a processor until all replicas were there: copies of the data take much of it.
+    """Upper bound of the time spent waiting for a CPU until all replicas were in sync. Full syncs are CPU-heavy.
 
-    It counts everything on the machine, so it excuses a delay by no more than the limit itself.
+    It covers all processes of the machine, so it excuses a delay of at most the limit itself.
     """
 
 
@@ -108,7 +108,7 @@ def compare_with_objectives(objectives: Objectives, policy: FailurePolicy, measu
 
 
 def _verdict(limit: float, measured: float | None, is_complete: bool = True) -> Verdict:
-    """A figure above its limit is a miss, whatever else is not known. Within its limit it is a pass only if it is complete."""
+    """Judge a figure: above its limit it is always a miss; within it, a pass only if the measurement is complete."""
     if measured is None:
         return Verdict.UNKNOWN
     if measured > limit:
@@ -117,7 +117,7 @@ def _verdict(limit: float, measured: float | None, is_complete: bool = True) -> 
 
 
 def _void_if_delayed(result: ObjectiveResult, measured: Measured) -> ObjectiveResult:
-    """A time limit that was missed by no more than the machine stalled says nothing about the stack. Lost writes always count."""
+    """Turn a missed time limit into unknown if a stall of the machine can explain it. Lost writes always count."""
     if result.name == "lost" or result.verdict is not Verdict.FALSE or result.measured is None:
         return result
     limit = result.limit_seconds or 0.0

@@ -15,7 +15,7 @@ FIRST_WIDTH = 25_000_000
 
 
 class Cell:
-    """The writes of one shard in one piece of time. `lost` counts acknowledged writes, which are in `ok` too."""
+    """The writes of one shard in one time bucket. `lost` counts acknowledged writes, which are in `ok` too."""
 
     __slots__ = ("fail", "info", "latency", "lost", "ok", "slowest")
 
@@ -94,7 +94,7 @@ def _milliseconds(nanoseconds: int | None) -> float | None:
 
 
 class Timeline:
-    """A second pass, only after a loss, finds out when the lost writes had been acknowledged."""
+    """Builds the timeline from a history. After a loss, a second pass finds when the lost writes were acknowledged."""
 
     def __init__(self, ledger: WriteLedger) -> None:
         self._ledger = ledger
@@ -152,12 +152,12 @@ class Timeline:
 
     @property
     def begin(self) -> int:
-        """The first write."""
+        """The time of the first write."""
         return self._begin or 0
 
     @property
     def zero(self) -> int:
-        """The fault, or the first write if there was none. The time line counts from here."""
+        """The origin of the timeline: the time of the fault, or of the first write if there was no fault."""
         return self._injected if self._injected is not None else self.begin
 
     def data(self) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Declared subnets and ports. Conflicts with what already runs are found by `provision/preflight/conflicts.py`."""
+"""Checks declared subnets and ports. `provision/preflight/conflicts.py` finds conflicts with what already runs."""
 
 from collections.abc import Iterator
 from ipaddress import IPv4Network, IPv6Network, ip_network
@@ -19,7 +19,7 @@ EXAMPLE = "for example 10.50.0.0/24"
 
 
 def network(spec: Spec) -> Iterator[SpecFinding]:
-    """Subnet and ports that the user declared."""
+    """Check the subnet and ports that the spec declares."""
     if spec.network.subnet is not None:
         yield from _subnet(spec.network.subnet)
     if spec.network.port_base is not None:

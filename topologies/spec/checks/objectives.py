@@ -26,7 +26,7 @@ LEAST, LAG, FSYNC, WRITES = (
 
 
 def objectives(spec: Spec) -> Iterator[SpecFinding]:
-    """Every declared objective, compared with what the policy can promise."""
+    """Check every declared objective against what the policy can promise."""
     policy, given = policy_of(spec), spec.objectives
     yield from _writes(policy)
     for kind, limit in given.unavailable.items():
@@ -95,7 +95,7 @@ def _unavailable(path: str, limit: Limit, policy: FailurePolicy, kind: FaultKind
 
 
 def _writes_wait(path: str, limit: Limit, policy: FailurePolicy, kind: FaultKind) -> SpecFinding:
-    """Writes wait for nodes that are away, although there is a primary."""
+    """Refuse a limit that cannot be met because writes stay blocked until the missing nodes return."""
     if policy.writes == "wait-all":
         reason = f"but with {WRITES} wait-all no write is acknowledged until every replica is back"
         return refuse(path, limit, reason, f"use any, or {WRITES} plain", WRITES)
@@ -123,7 +123,7 @@ def _too_soon(path: str, limit: float, policy: FailurePolicy, kind: FaultKind) -
 
 
 def _lost(path: str, budget: Budget, policy: FailurePolicy, kind: FaultKind) -> Iterator[SpecFinding]:
-    """At most one finding for each budget: losses by the failover come before those by the disk."""
+    """Check a loss budget. Yields at most one finding: losses in a failover take precedence over those on disk."""
     if budget == "any":
         return
     for rule in (_lost_in_flight, _lost_while_cut_off, _lost_in_memory):
@@ -170,7 +170,7 @@ def _lost_while_cut_off(path: str, budget: float, policy: FailurePolicy, kind: F
 
 
 def _lost_in_memory(path: str, budget: float, policy: FailurePolicy, kind: FaultKind) -> SpecFinding | None:
-    """Losses of a server that restarts with its own data."""
+    """Check a loss budget against what a server loses when it restarts from its own files."""
     comes_back = kind == "restart" or (kind == "crash" and not policy.fails_over)
     persistence = "persistence.policy"
     if kind == "stop" and not (policy.aof or policy.rdb or policy.replicas):

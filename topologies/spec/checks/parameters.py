@@ -14,12 +14,15 @@ TUNABLE_TLS = ("tls-cipher", "tls-prefer", "tls-protocols", "tls-session")
 _SAFE_NAME = re.compile(r"^[a-z0-9][a-z0-9._-]*$")
 _UNSAFE_VALUE = re.compile(r"[\x00-\x1f\x7f\"'\\]")
 _MODULE_PARAMETER = re.compile(r"(?:search|ts|bf|cf)-|\w+\.")
-"""Of the modules in the official images of Redis, or of any module as MODULE.NAME."""
+"""Matches parameters of the modules in the official Redis images, and of any module as MODULE.NAME."""
 _SECRET = re.compile(r"pass|auth$")
 
 
 def parameters(spec: Spec) -> Iterator[SpecFinding]:
-    """What no recorded list can judge is tried on a server before any node gets it (`provision/preflight/parameter_trial.py`)."""
+    """Check the parameters against the recorded catalogues.
+
+    Those that no catalogue covers are tried on a server before any node gets them (`provision/preflight/parameter_trial.py`).
+    """
     engine = spec.engine
     catalogues = [catalogue(engine.name, version) for version in engine.versions_to_check]
     yield from _eviction(spec, catalogues)
@@ -56,7 +59,7 @@ def _eviction(spec: Spec, catalogues: Sequence[Catalogue | None]) -> Iterator[Sp
 
 
 def _problems(spec: Spec, name: str, value: ParameterValue, known: Catalogue | None) -> Iterator[SpecFinding]:
-    """At most one problem for each parameter."""
+    """Yield the first problem of one parameter, if any."""
     path = f"parameters.{name}"
     shown = HIDDEN if _SECRET.search(name) else value
     current = known.aliases.get(name, name) if known else name
@@ -112,7 +115,7 @@ def _wrong_value(parameter: Parameter, value: ParameterValue) -> tuple[str, str]
 
 
 def _number(kind: str, text: str) -> int | None:
-    """The number that the server reads from a text, in bytes for a size; None when it reads none."""
+    """Parse a number as the server does, in bytes for a size. Returns None if it is invalid."""
     if "memory" in kind:
         size = parse_bytes(text) if SERVER_SIZE.fullmatch(text) else None
         return size if isinstance(size, int) else None

@@ -11,7 +11,7 @@ MIN_SHARDS = 3
 
 
 def applicable_fields(spec: Spec) -> Iterator[SpecFinding]:
-    """Fields that do not apply to this topology."""
+    """Report fields that do not apply to this topology."""
     topology, given = spec.topology, spec.model_fields_set
     if spec.shards not in (None, 1) and topology != "cluster":
         yield refuse(
@@ -41,7 +41,7 @@ def applicable_fields(spec: Spec) -> Iterator[SpecFinding]:
 
 
 def shape(spec: Spec) -> Iterator[SpecFinding]:
-    """Numbers of shards and replicas."""
+    """Check the numbers of shards and replicas."""
     if spec.topology == "cluster":
         if spec.shard_count < MIN_SHARDS:
             yield refuse(
@@ -72,7 +72,7 @@ def shape(spec: Spec) -> Iterator[SpecFinding]:
 
 
 def surge(spec: Spec) -> Iterator[SpecFinding]:
-    """A temporary replica needs a replicated primary, and a free address."""
+    """Check `change.surge`: a temporary replica needs a replicated primary and a free address."""
     if not spec.change.surge:
         return
     if not spec.replica_count:
