@@ -25,7 +25,7 @@ LIVE = (TESTS / "smoke", TESTS / "live", TESTS / "drills")
 STACK_NOTES = "t-*.note.json"
 """Each throw-away stack has such a file in .stacks/ while its test runs; see tests/live/sweep.py."""
 TLS_MODE = "TEST_TLS"
-"""Environment variable with the encryption of throw-away stacks whose test does not set it."""
+"""Environment variable with the TLS mode of throwaway stacks whose test does not set one."""
 FIGURE = "figure"
 """Key of a measured figure among a test's properties; shown at the end of a run, also of one with several workers."""
 
@@ -47,7 +47,7 @@ def pytest_configure(config: pytest.Config) -> None:
         os.environ.setdefault(BUILD_IMAGES, "1")
     if config.getoption("--tls"):
         os.environ[TLS_MODE] = "required"
-    # A shell that starts pytest in the background makes it ignore Ctrl-C, and everything that tests start and interrupt, too.
+    # A background shell job ignores SIGINT, and so would the child processes that tests interrupt.
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
@@ -85,14 +85,14 @@ def dead_socket(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(autouse=True)
 def no_engine_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, dead_socket: Path) -> None:
-    """Other tests find an engine that does not answer, whatever this machine has."""
+    """Point DOCKER_HOST at a dead socket, so that only live tests can reach Docker."""
     if not is_live(request.node):
         monkeypatch.setenv("DOCKER_HOST", f"unix://{dead_socket}")
 
 
 @pytest.fixture(autouse=True)
 def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Addresses in test data, such as 10.0.0.5, may be somebody's server."""
+    """Block connections to other machines: an address in test data, such as 10.0.0.5, may be a real server."""
     connect = socket.socket.connect
 
     def connect_locally(connection: socket.socket, address: Any) -> None:
@@ -108,7 +108,7 @@ def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: p
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    """A test of time limits is alone on the machine, also while its stack is created and removed."""
+    """Run a `timed` test alone on the machine, including the setup and teardown of its stack."""
     if not is_live(item):
         return (yield)
     turn = take_turn(alone=item.get_closest_marker("timed") is not None)

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 ESTIMATE_SECONDS = 25.0
-"""Of a test that has no marker `separate`."""
+"""The assumed duration of a test without the marker `separate`."""
 
 
 def split(seconds: Mapping[str, float], count: int) -> list[dict[str, float]]:

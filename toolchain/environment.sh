@@ -21,7 +21,7 @@ in_front() {
     esac
 }
 
-# make_passphrase FILE: complete and private from its first moment; of two shells at the same time, one wins for both.
+# make_passphrase FILE: creates FILE atomically and privately. If two shells race, both use the winner's passphrase.
 make_passphrase() {
     umask 077
     od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' >"$1.$$"
@@ -50,7 +50,7 @@ if [ -z "${PULUMI_BACKEND_URL:-}" ]; then
     set_variable PULUMI_BACKEND_URL "file://$STATE_ROOT/pulumi?metadata=skip" # see WITHOUT_METADATA in topologies/pulumi_cli/backend.py
     private_folder "$STATE_ROOT/pulumi"
 fi
-# A passphrase for this machine, unless one is given; an empty PULUMI_CONFIG_PASSPHRASE is one, too.
+# Create a passphrase for this machine unless one is given; an empty PULUMI_CONFIG_PASSPHRASE counts as given.
 if [ -z "${PULUMI_CONFIG_PASSPHRASE+set}" ] && [ -z "${PULUMI_CONFIG_PASSPHRASE_FILE:-}" ]; then
     private_folder "$STATE_ROOT"
     if [ ! -s "$STATE_ROOT/passphrase" ] && has_local_stacks; then

@@ -17,7 +17,7 @@ from topologies.spec.host_names import LOCAL_HOST
 
 
 def images_of(name: str) -> list[str]:
-    """`all` is every helper, and every tested engine that this machine can build.
+    """Resolve a NAME to images. `all` is every helper, and every tested engine that this machine can build.
 
     `default` is the engine of a new stack, if this machine can build it. Raises UsageError.
     """

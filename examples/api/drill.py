@@ -34,7 +34,7 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 PYTHON = HERE / ".venv" / "bin" / "python"
 WITH_PARENT = ("setpriv", "--pdeathsig", "TERM") if shutil.which("setpriv") else ()
-"""Ends the service together with this process, also when that is killed."""
+"""A command prefix that ends the service together with this process, even after SIGKILL."""
 LOAD_SECONDS = 1200
 """More than any drill takes; the load ends with the drill."""
 READY_SECONDS = 60.0

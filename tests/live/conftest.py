@@ -21,7 +21,7 @@ from topologies.stack.inventory import Access
 
 HEALTHY_SECONDS = 60
 SHARE_OF_KILLS = 4
-"""A kill of a backup, a restore or a rehearsal takes four times as long as one of a slot move."""
+"""Divisor of --kills: killing a backup, restore or rehearsal takes four times as long as killing a slot move."""
 BASE = "redis-topologies/node:redis-8.0"
 BROKEN = "t-broken-engine:1"
 DOCKERFILE = f"""
@@ -60,7 +60,7 @@ def start(tmp_path: Path, pytestconfig: pytest.Config) -> Iterator[Callable[[dic
 
 @pytest.fixture(scope="module")
 def access(stack: Stack) -> Access:
-    """Of the `stack` that a file shares among its tests, once it is healthy."""
+    """Access to the module's shared `stack`, once it is healthy."""
     found = stack.access()
     stack.wait_healthy(found, HEALTHY_SECONDS)
     return found
@@ -68,7 +68,7 @@ def access(stack: Stack) -> Access:
 
 @pytest.fixture
 def chance() -> random.Random:
-    """Random instants; the seed stands in the output of a test that fails."""
+    """A random generator whose seed is printed when a test fails."""
     seed = secrets.randbits(32)
     print(f"seed {seed}")
     return random.Random(seed)  # noqa: S311 - a seed repeats it
@@ -76,7 +76,7 @@ def chance() -> random.Random:
 
 @pytest.fixture
 def instants(pytestconfig: pytest.Config, chance: random.Random) -> list[float]:
-    """When to kill, as shares of the time that it takes otherwise."""
+    """Random kill times, as fractions of an uninterrupted run."""
     kills: int = pytestconfig.getoption("--kills")
     return [chance.random() for _ in range(max(1, kills // SHARE_OF_KILLS))]
 
@@ -90,7 +90,7 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
 
 @pytest.fixture(scope="module")
 def broken_image(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """An image whose server says its version, and does not start."""
+    """An image whose server reports its version but does not start."""
     folder = tmp_path_factory.mktemp("broken")
     (folder / "Dockerfile").write_text(DOCKERFILE)
     engine().images.build(path=str(folder), tag=BROKEN, rm=True, network_mode="none")
@@ -100,7 +100,7 @@ def broken_image(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def installation() -> Iterator[Path]:
-    """What every user of this machine can read: Pulumi with its plugins, and the wheel."""
+    """A world-readable folder with Pulumi, its plugins and the wheel."""
     with tempfile.TemporaryDirectory(prefix="package-") as name:
         folder = Path(name)
         folder.chmod(0o755)

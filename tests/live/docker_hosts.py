@@ -32,7 +32,7 @@ ZONES = {"a": "rack-1", "b": "rack-1", "c": "rack-2", "d": "rack-3"}
 SPEC_WITH_ZONES = {**SPEC, "hosts": {name: {**host, "zone": ZONES[name]} for name, host in FOUR_HOSTS.items()}}
 FAILOVER_SECONDS = 20
 MOST_LOST = 20
-"""Writes that a primary had acknowledged and not yet sent when its host died: some milliseconds of them."""
+"""Allowed loss of acknowledged writes when a primary's host dies: a few milliseconds of replication lag."""
 
 
 class Machines:
@@ -44,10 +44,10 @@ class Machines:
 
     @property
     def environment(self) -> dict[str, str]:
-        """What Docker's clients need for engines with TLS, beside that of this machine."""
+        """Environment variables with which Docker clients reach both the TLS engines and the local one."""
         local = os.environ.get("DOCKER_HOST", DEFAULT_ADDRESS)
         folder = self._folder / "certs"
-        # That of the machine would come before the one in DOCKER_CERT_PATH.
+        # The machine's REQUESTS_CA_BUNDLE would override the CA in DOCKER_CERT_PATH.
         authorities = {"REQUESTS_CA_BUNDLE": str(folder / "ca.pem")}
         return {"DOCKER_CERT_PATH": str(folder), "DOCKER_TLS_VERIFY": "1", "DOCKER_HOST": local, **authorities}
 
@@ -76,7 +76,7 @@ class Machines:
 
 @contextmanager
 def three_hosts(folder: Path, count: int = len(HOSTS)) -> Iterator[Machines]:
-    """The hosts, or as many as wanted, without a swarm. Skips the test where they are not possible."""
+    """Start `count` Docker hosts without a swarm. Skips the test without root or the necessary programs."""
     if os.geteuid() != 0 or not all(map(shutil.which, ("dockerd", "ip", "iptables", "nsenter", "openssl"))):
         pytest.skip("network namespaces and engines of their own need root, dockerd, ip, iptables, nsenter and openssl")
     found = Machines(folder, count)

@@ -72,7 +72,7 @@ class Result:
         return f"{self.output}\n{self.errors}"
 
     def told(self) -> str:
-        """What a failed assertion shows."""
+        """Format the result for an assertion message."""
         reason = self.output.partition("Diagnostics:")[2].partition("\nOutputs:")[0]  # before the inventory, which is long
         if len(reason) > 2 * TAIL_CHARACTERS:  # the error may stand before or after the progress of a long step
             reason = f"{reason[:TAIL_CHARACTERS]}\n…\n{reason[-TAIL_CHARACTERS:]}"
@@ -84,7 +84,7 @@ class Result:
         return self
 
     def failed(self, code: int | None = None) -> "Result":
-        """It ended as a failure (with `code` when given) and showed no traceback."""
+        """Assert that the command failed (with `code`, if given) without a traceback."""
         assert self.code != 0 if code is None else self.code == code, f"expected a failure ({code}): {self.told()}"
         assert "Traceback" not in self.text, self.told()
         return self
@@ -115,14 +115,14 @@ def run(command: Sequence[str], env: Mapping[str, str], seconds: float = COMMAND
         os.killpg(process.pid, signal.SIGKILL)
         output, errors = process.communicate()
         errors += f"\nkilled after {seconds:g} s without an end"
-    except BaseException:  # Ctrl-C: what was started must not go on behind the back of the clean-up
+    except BaseException:  # Ctrl-C: the command must not keep running during the cleanup
         os.killpg(process.pid, signal.SIGKILL)
         raise
     return Result(" ".join(command), process.returncode, output, errors, time.monotonic() - started)
 
 
 def process_mark(pid: int) -> str | None:
-    """A living process by its number and the time when it started; None when there is none (any more)."""
+    """Identify a running process by its pid and start time. Returns None if it does not exist."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
@@ -139,7 +139,7 @@ def worker_number() -> tuple[int, int]:
 def fresh_name(topic: str, stacks: Callable[[str], Sequence[str]] = lambda name: [name]) -> str:
     """A stack name that was not used before, with a preferred subnet that is free and that no other worker of this run takes.
 
-    `stacks` are the names of all stacks that are made of it.
+    `stacks` maps a candidate name to the names of all stacks that are derived from it.
     """
     number, count = worker_number()
     taken = {config.get("Subnet") for network in engine().api.networks() for config in network["IPAM"].get("Config") or ()}
@@ -172,7 +172,7 @@ class Stack:
     miscounted: set[str] = field(default_factory=set)
     """Names of its empty networks that Docker refuses to remove."""
     _outputs: dict[bytes, str] = field(default_factory=dict, repr=False)
-    """What Pulumi printed as outputs, by the content of the state that it read."""
+    """Cache of `pulumi stack output`, keyed by the content of the state file."""
 
     @property
     def backend(self) -> str:
@@ -201,7 +201,7 @@ class Stack:
 
     @property
     def note_file(self) -> Path:
-        """Says that this stack exists and which process takes care of it; see tests/live/sweep.py."""
+        """The file that records this stack and its test process; see tests/live/sweep.py."""
         return self.stack_file.with_name(f"{self.name}.note.json")
 
     def note(self) -> None:
@@ -229,7 +229,7 @@ class Stack:
         self.stack_file.write_text(yaml.safe_dump(present))
 
     def write_spec(self, spec: Mapping[str, Any]) -> None:
-        """Give a stack that was made from a spec's own fields another spec."""
+        """Replace the spec of a stack that was created from a mapping, not from a shared file."""
         assert self.spec.is_relative_to(self.folder), f"{self.spec} is not this stack's own"
         self.spec.write_text(yaml.safe_dump(dict(spec)))
 
@@ -289,7 +289,7 @@ class Stack:
     # ---- what runs ------------------------------------------------------------------------------------------------
 
     def access(self) -> Access:
-        """The stack's outputs, after every server that answers has shown to be this stack's own."""
+        """Return the stack's `Access`, after checking that every reachable server belongs to this stack."""
         access = parse_access(self.outputs(), self.name)
         with Fleet(access) as fleet:
             strangers = [
@@ -312,7 +312,7 @@ class Stack:
         return sorted(volume.name for volume in engine().volumes.list(filters=self._labels()))
 
     def remove_volume(self, name: str) -> None:
-        """Remove a volume, once the engine has let go of it."""
+        """Remove a volume, retrying while Docker reports it in use."""
 
         def missing() -> str:
             try:
@@ -344,7 +344,7 @@ class Stack:
 
         Without networks that Docker has miscounted: nobody can remove them.
         """
-        # The plain lists: those of the SDK ask again for each object, and others' objects may be gone by then.
+        # Use the low-level API: the SDK's lists inspect each object, and those of other tests may be gone by then.
         api, prefix = engine().api, f"redis-{self.name}"
         found = [(entry["Names"][0].lstrip("/"), entry["Labels"]) for entry in api.containers(all=True)]
         found += [(entry["Name"], entry["Labels"]) for entry in (*(api.volumes()["Volumes"] or ()), *api.networks())]
@@ -391,7 +391,7 @@ class Stack:
         if self.stack_file.exists():
             if "PULUMI_BACKEND_URL" in self.extra_env or any((self.folder / "state").glob(".pulumi/locks/**/*.json")):
                 self.pulumi("cancel", "--yes", "--stack", self.name)
-            # Nothing has to be handed over any more: killed servers make room at once.
+            # Kill the servers, to skip their handovers.
             for container in self.containers():
                 with contextlib.suppress(APIError):
                     container.kill()
@@ -486,7 +486,7 @@ class Counts:
 
 
 def run_infra(stack: Stack, *arguments: str) -> tuple[Result, Counts]:
-    """Run the checks of `verify` in a process of their own; nothing it prints decides, only its report."""
+    """Run the checks of `verify` in a subprocess, and count the results from its JUnit report."""
     report = stack.folder / f"infra-{secrets.token_hex(4)}.xml"
     command = [sys.executable, "-m", "pytest", "topologies/verify", "--stack", stack.name, "-q", "--tb=short"]
     result = run([*command, f"--junitxml={report}", *arguments], stack.env, COMMAND_SECONDS)

@@ -40,7 +40,7 @@ def new_user(installation: Path, *requirements: str, python: str = PYTHON) -> Pr
         for name, value in os.environ.items()
         if not name.startswith(("PULUMI_", "XDG_", "PYTHON", "REDIS_TOPOLOGIES_"))
     }
-    # Pulumi takes the home folder from the system's list of users, where nobody has none.
+    # Pulumi takes the home folder from the passwd database, where the user `nobody` has none.
     env |= {"HOME": str(home), "PULUMI_HOME": f"{home}/.pulumi", "PATH": f"{home}/bin:{SYSTEM_PATH}"}
     user = Program(home / "work", "", env, NOBODY)
     user.run(python, "-m", "venv", f"{home}/venv")

@@ -16,7 +16,7 @@ from tests.live.harness import PREFIX, ROOT, Stack, process_mark
 
 
 def forsaken(folder: Path = ROOT / ".stacks") -> list[Stack]:
-    """Stacks that nobody takes care of any more."""
+    """Return the stacks whose test process has ended."""
     found = []
     for path in sorted(folder.glob(f"{PREFIX}*.note.json")):
         note = json.loads(path.read_text())
@@ -27,7 +27,7 @@ def forsaken(folder: Path = ROOT / ".stacks") -> list[Stack]:
 
 
 def end_updates(name: str) -> None:
-    """End the Pulumi processes that a test had started for this very stack: they would go on making what is removed here."""
+    """End the Pulumi processes of this stack, which would otherwise recreate what the sweep removes."""
     for entry in Path("/proc").glob("[0-9]*"):
         try:
             words = (entry / "cmdline").read_bytes().split(b"\0")
@@ -40,7 +40,7 @@ def end_updates(name: str) -> None:
 
 @contextlib.contextmanager
 def alone() -> Iterator[None]:
-    """Wait for another sweep, which would take away the backend's folder while this one needs it."""
+    """Hold the sweep lock: a concurrent sweep could delete a backend folder that this one needs."""
     file = ROOT / ".stacks" / "sweep.lock"
     file.parent.mkdir(exist_ok=True)
     with file.open("w") as lock:
@@ -53,7 +53,7 @@ def main() -> None:
         for stack in forsaken():
             print(f"sweep: removing {stack.name}, whose test did not end in order", flush=True)
             end_updates(stack.name)
-            # pytest removes old temporary folders. The owner's id, by which everything is found, needs that of the backend.
+            # pytest removes old temporary folders, but the owner id that finds the objects needs the backend's folder.
             (stack.folder / "state").mkdir(parents=True, exist_ok=True)
             stack.remove()
             shutil.rmtree(stack.folder, ignore_errors=True)

@@ -13,7 +13,7 @@ NUMBERS=$(seq "${HOSTS_COUNT:-3}")
 address() { echo "$NET.1$1"; }
 on() { DOCKER_CERT_PATH="$1/certs" docker --tlsverify -H "tcp://$(address "$2"):2376" "${@:3}"; }
 
-# One certificate for all: that of the engines, and of those who use them.
+# One certificate serves all engines and their clients.
 certify() {
     mkdir -p "$1/certs"
     cd "$1/certs"
@@ -30,9 +30,9 @@ certify() {
 start() {
     local folder="$2/h$1"
     mkdir -p "$folder"
-    # Another process may have the number of a lost engine by now.
+    # The pid of a killed engine may have been reused.
     if [ -f "$folder/pid" ] && grep -qsF -- "$folder/pid" "/proc/$(cat "$folder/pid")/cmdline"; then return; fi
-    # As after the boot of a real machine. The number would pass for containerd, too.
+    # Remove the pid files, as a reboot would: a reused pid could also be mistaken for containerd.
     rm -f "$folder/pid" "$folder/exec/containerd/containerd.pid"
     # nsenter, not `ip netns exec`, which hides the cgroup mounts.
     setsid nsenter --net="/run/netns/rt$ENVIRONMENT-h$1" dockerd --data-root "$folder/data" --exec-root "$folder/exec" --pidfile "$folder/pid" \
@@ -71,7 +71,7 @@ up() {
     done
 }
 
-# Everything in the host's network and process tree ends at once, as without power. Names of processes say nothing.
+# Simulate a power cut: take the host's link down and kill its processes, which are found by their folder.
 lose() {
     ip link set "rt$ENVIRONMENT-vh$1" down
     local pid

@@ -255,7 +255,7 @@ def test_a_gate_is_due_until_its_container_is_as_planned() -> None:
 
 
 def dependencies(plan: Plan, standing: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> dict[str, set[str]]:
-    """Which containers each container waits for; mocks do not tell, so the building block is watched."""
+    """Record which containers each container waits for. Pulumi's mocks do not expose that."""
     seen: dict[str, set[str]] = {}
     gates: dict[str, set[str]] = {}
 

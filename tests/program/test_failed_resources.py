@@ -1,4 +1,4 @@
-"""With `--continue-on-error`, Pulumi tells the program of a failure and lets it go on."""
+"""With `--continue-on-error`, Pulumi reports a failed resource to the program, which keeps running."""
 
 import asyncio
 import contextvars

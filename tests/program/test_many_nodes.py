@@ -1,4 +1,4 @@
-"""What a node costs must not grow with their number."""
+"""The cost per node must not grow with the number of nodes."""
 
 import json
 import sys
@@ -71,7 +71,7 @@ def test_the_state_has_neither_files_nor_long_stack_traces(requests: dict[str, A
 
 
 def test_an_update_of_existing_nodes_keeps_the_dependencies_in_the_state(requests: dict[str, Any]) -> None:
-    """Pulumi writes the whole state for each resource with others: with 96 nodes, twenty seconds of processor time."""
+    """Pulumi rewrites the whole state for each resource whose dependencies change: 20 s of CPU time with 96 nodes."""
 
     def dependencies(exists: bool) -> dict[str, list[str]]:
         requests.clear()
@@ -82,7 +82,7 @@ def test_an_update_of_existing_nodes_keeps_the_dependencies_in_the_state(request
 
 
 def test_the_program_converts_no_more_values_for_a_node_when_there_are_more_nodes(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Each takes 0.1 ms: with an inventory for every gate, the program of 96 nodes worked for half a minute."""
+    """A conversion takes 0.1 ms. With an inventory for every gate, that adds up to half a minute for 96 nodes."""
     converted: list[Any] = []
     convert = pulumi.Output.from_input
 

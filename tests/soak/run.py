@@ -62,20 +62,20 @@ REMOVAL_SECONDS = 10
 WRITERS, PAUSE_SECONDS = 2, 0.01
 KEY_PREFIX = "soak:"
 LONGEST_PAUSE_SECONDS = 60
-"""Without an acknowledged write while a step runs that keeps serving. It takes a second; a busy machine may stall for several."""
+"""Longest allowed write pause in a step that should keep serving. A second is usual; a busy machine may stall longer."""
 ENOUGH_DRILLS = 3
-"""When so many have run and none could tell its result, the run has not shown that drills work."""
+"""If at least this many drills ran and all were unknown, the run's result is unknown."""
 FIRST_WRITES = 100
-"""Acknowledged before each command begins."""
+"""Number of acknowledged writes to wait for before each command."""
 SMALL = {"memory.maxmemory": "64mb", "replication.backlog": "4mb", "backup.objectives.rpo_seconds": "3600",
          "backup.objectives.rto_seconds": "300", "backup.point_in_time": "true",
          "backup.max_shrink_percent": "100",  # drills and restores of old backups shrink the data
          "backup.retention.last": "30", "parameters.auto-aof-rewrite-min-size": "4mb"}  # fmt: skip
-"""Small and busy: append-only files are rewritten every few minutes, under the eyes of the archive."""
+"""Overrides for a small, busy stack: append-only files are rewritten every few minutes while they are archived."""
 
 
 class Contradiction(AssertionError):
-    """The stack is not what the steps before make it."""
+    """The stack's state differs from what the previous steps should have produced."""
 
     @classmethod
     def of_keys(cls, findings: Mapping[str, Collection[str]]) -> Self:
@@ -88,8 +88,7 @@ class Contradiction(AssertionError):
 
 @dataclass(frozen=True)
 class Taken:
-    """How long the command of a step took, the longest time without an acknowledged write meanwhile, and why a drill could not
-    tell its result (empty if it could)."""
+    """The result of a step: its duration, its longest write pause, and the reason if a drill's result was unknown."""
 
     step: Step
     seconds: float
@@ -113,7 +112,7 @@ def carry_out(step: Step, execute: Callable[[Step, float], Result]) -> Result:
 
 
 def _must_succeed(command: Step, result: Result) -> None:
-    """A drill may be unable to tell its result."""
+    """Raise Contradiction if the command failed. An unknown result of a drill is allowed."""
     if result.code != ExitCode.OK and (result.code != ExitCode.UNKNOWN or command[:2] != ("drill", "run")):
         raise Contradiction(result.told())
 
@@ -153,7 +152,7 @@ class Soak:
             began = time.monotonic()
             try:
                 taken = self._take(step, folder)
-            except Exception as error:  # whatever it is, the stack is gone in a minute
+            except Exception as error:  # collect evidence for any error, before the stack is removed
                 self._report_contradiction(step, error)
                 self._keep_traces(folder)
                 return ExitCode.MISSED
@@ -256,7 +255,7 @@ class Soak:
         print(f"{text}\n{known}", flush=True)
 
     def _keep_traces(self, folder: Path) -> None:
-        """What the nodes say, and their logs, as far as they can be read."""
+        """Save the nodes' states and logs, as far as they can be read."""
         with _attempt("the outputs of the stack"):
             self._access = self._stack.access()
         with _attempt("the last states"):
@@ -268,7 +267,7 @@ class Soak:
 
 @contextlib.contextmanager
 def _attempt(what: str) -> Iterator[None]:
-    """Go on after an error, which is printed: it must not hide what was found before."""
+    """Print an error and continue, so that it does not hide the original failure."""
     try:
         yield
     except Exception as error:

@@ -1,4 +1,4 @@
-"""What the product does in one place only stays there."""
+"""Operations with one designated implementation are not reimplemented in other modules."""
 
 import re
 

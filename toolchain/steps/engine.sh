@@ -69,7 +69,7 @@ rotate_log() {
 }
 
 start_local() {
-    # It is starting, or hangs; a second one would not help.
+    # A dockerd that exists is starting or hangs; a second one would not help.
     if [ -n "$(engine_process)" ]; then return; fi
     if [ -d /run/systemd/system ] && systemctl cat docker.service >/dev/null 2>&1; then
         systemctl start docker.service || true

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# What the examples for Node.js need, for the tests that run them: Node.js and npm, and examples/node/node_modules as locked.
+# Provides Node.js, npm and the locked examples/node/node_modules, for the tests of the Node.js examples.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=node
 
 EXAMPLE="$REPO_ROOT/examples/node"
-# Written last: what node_modules was made from. An interrupted or outdated one does not carry the right text.
+# Written last, with a hash of the package files, so that an interrupted or outdated installation is detected.
 STAMP="$EXAMPLE/node_modules/.complete"
 # As package.json says ("engines").
 OLDEST=20

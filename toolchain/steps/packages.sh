@@ -53,7 +53,7 @@ install_missing() {
     local options=(-qy --no-install-recommends -o DPkg::Lock::Timeout=120)
     export DEBIAN_FRONTEND=noninteractive
     apt-get -q update
-    find_missing # a package may have another name by the new lists
+    find_missing # the updated package lists may have other names
     apt-get install "${options[@]}" "${missing[@]}"
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# PostgreSQL from Debian, for the tests that have it as the origin of caches; run only when somebody asks for it.
+# Provides Debian's PostgreSQL, for the tests that use it as the database behind caches. It runs only on request.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=postgres

@@ -25,7 +25,7 @@ find_python() {
     return 1
 }
 
-# It includes the folder: the scripts in an environment contain its absolute path.
+# The stamp includes the checkout's path, because the scripts of a virtual environment contain absolute paths.
 wanted_stamp() { printf '%s %s\n' "$(hash_of requirements.txt topologies/recipes/requirements.txt)" "$REPO_ROOT"; }
 
 is_complete() {

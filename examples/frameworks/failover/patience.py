@@ -1,4 +1,4 @@
-"""Settings with which a failover is a pause and no error, for every framework on redis-py. Copy this file."""
+"""Settings that turn a failover into a pause instead of an error, for every framework on redis-py. Copy this file."""
 
 # redis-py before 8.2 has no type hints for Sentinel.
 # mypy: allow-untyped-calls
@@ -21,7 +21,7 @@ to, timing = connection["inside"], connection["timing"]
 
 
 class Patience(Retry):
-    """Repeats a command for as long as a failover may take. It may be executed twice, like every repeated command."""
+    """Retries a command for as long as a failover may take. As with any retry, the command may run twice."""
 
     def __init__(self, seconds: float) -> None:
         super().__init__(NoBackoff(), 0)
@@ -43,7 +43,7 @@ class Patience(Retry):
 
 
 class CurrentPrimary(SentinelManagedConnection):
-    """Asks the sentinels before each attempt. redis-py 8.2 does that for the first one only, and repeats at the old primary."""
+    """Asks the sentinels before each attempt. redis-py 8.2 asks only before the first, and retries at the old primary."""
 
     def send_packed_command(self, command: Any, check_health: bool = True) -> None:
         if not self._sock:

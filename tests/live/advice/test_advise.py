@@ -1,4 +1,4 @@
-"""Diagnosis and load test on a real stack: planted problems are found, and ordinary use is none."""
+"""`advise` and `benchmark` on a real stack: planted problems are found, and ordinary use raises none."""
 
 import json
 import random
@@ -80,7 +80,7 @@ def test_benchmark_compares_two_runs_and_leaves_nothing(stack: Stack) -> None:
     assert client.dbsize() == 3000
 
 
-@pytest.mark.full  # beside other tests it gets too little of the processor to see every problem
+@pytest.mark.full  # beside other tests, `advise` gets too little CPU time to find every problem
 def test_planted_problems_are_found(stack: Stack) -> None:
     client: Any = application_client(stack.access())
     client.set("config:flags", "on")
@@ -97,7 +97,7 @@ def test_planted_problems_are_found(stack: Stack) -> None:
         batch.execute()
     planted, found = {"large-key", "slow-command", "hot-key", "no-expiry", "encoding"}, dict[str, Any]()
     with used(stack, *[("GET", "config:flags")] * 8, ("SMEMBERS", "tags")):
-        for _ in range(3):  # it takes little time of the node, which on a busy machine is enough for few keys
+        for _ in range(3):  # `advise` throttles itself, so one run samples few keys on a busy machine
             found |= advice(stack, 30)
             if found.keys() >= planted:
                 break

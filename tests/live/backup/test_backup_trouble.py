@@ -100,7 +100,7 @@ def test_two_restores_at_once_into_one_stack_leave_what_was_backed_up(stack: Sta
 
 
 def held(stack: Stack) -> Container:
-    """Somebody who holds the lock of a stack's backups."""
+    """Start a container that holds the stack's backup lock."""
     container: Container = engine().containers.run(
         CLIENT_IMAGE, ["-c", f"flock {HOME}/lock -c 'echo held; sleep 300'"], entrypoint="sh", detach=True, network_mode="none",
         volumes={home_volume(stack.name): {"bind": str(HOME), "mode": "rw"}}, name=f"redis-{stack.name}-backup-holder",
@@ -136,7 +136,7 @@ def test_a_full_repository_is_named_and_no_backup_is_listed(
 def test_a_cache_that_is_always_full_restores_its_own_backup(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
-    """It was told to raise memory.maxmemory; and keys that are evicted before the comparison leave a stack closed."""
+    """The restore must not ask for more memory, nor evict keys before the comparison, which would leave the stack closed."""
     spec = {**SPEC, "memory": {"maxmemory": "32mb", "eviction": "allkeys-lru"}}
     with throw_away_stack("cache", spec, tmp_path_factory.mktemp("cache"), request.config) as stack:
         stack.up().ok()
@@ -154,7 +154,7 @@ def test_a_cache_that_is_always_full_restores_its_own_backup(
 
 @contextlib.contextmanager
 def kept_mounted(volume: str) -> Iterator[Container]:
-    """Memory for a volume loses what it holds when nobody has it mounted."""
+    """Keep a tmpfs volume mounted, because it loses its content with the last unmount."""
     volumes = {volume: {"bind": LOCAL, "mode": "ro"}}
     holder: Container = engine().containers.run(
         CLIENT_IMAGE, ["600"], entrypoint="sleep", init=True, detach=True, network_mode="none", volumes=volumes
@@ -166,7 +166,7 @@ def kept_mounted(volume: str) -> Iterator[Container]:
 
 
 def used_bytes(holder: Container) -> int:
-    """What the files of the repository take."""
+    """Return the size of the repository's files."""
     told: Any = holder.exec_run(["du", "-sb", LOCAL], user="0:0").output
     return int(told.split()[0])
 
@@ -270,7 +270,7 @@ agent["served_until"] = datetime.datetime.fromtimestamp(later, datetime.UTC).iso
 (home / "agent.json").write_text(json.dumps(agent))
 print(told["last_id"])
 """
-"""What stands in the notes when the clock has gone back by an hour."""
+"""Simulates the backup records after the clock was set back by an hour."""
 
 
 @pytest.mark.separate(seconds=150)

@@ -109,8 +109,7 @@ def test_a_second_of_a_machine_that_is_gone_is_restored_on_another_one(
 def another_machine(
     name: str, spec: dict[str, Any], key: Path, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Stack]:  # fmt: skip
-    """A stack of the same name, not up yet. Left are the spec in its repository, that of the backups, the key, and the
-    passphrase in somebody's head."""
+    """Yield an undeployed stack of the same name. Only the spec, the backups, the key and its passphrase have survived."""
     folder = tmp_path_factory.mktemp("second")
     second = Stack(name, folder, folder / "spec.yaml")
     second.write_spec(spec)

@@ -165,7 +165,7 @@ def test_the_append_only_file_is_switched_without_a_restart_and_survives_kills(
             assert run_ids(access) == before
             assert lost(access, load.ledger) == []
             if value == "no":
-                Link(access, access.inventory.node("node-1")).ask("SAVE")  # what comes after is the risk of that policy
+                Link(access, access.inventory.node("node-1")).ask("SAVE")  # that policy may lose unsaved writes
             wait_until_durable(access)
             kill_servers(stack, access.inventory.data_nodes)
             stack.wait_healthy(access, 90)

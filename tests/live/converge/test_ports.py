@@ -37,7 +37,7 @@ def test_the_only_copy_in_memory_is_not_given_up_for_other_ports_or_limits_or_a_
         access = stack.access()
         written = fill(access, "kept", 200)
         node, containers = access.inventory.node("node-1"), StackContainers(access.inventory)
-        time.sleep(SHORT_RUN_SECONDS)  # a server that has just started may be one that cannot
+        time.sleep(SHORT_RUN_SECONDS)  # otherwise the hang would look like a failed start
         signal_server(containers, node, "STOP")
         stack.configure(**{"limits.processes": "5000"})
         stack.up().failed().says("node-1 runs but does not answer", "Nothing was replaced")

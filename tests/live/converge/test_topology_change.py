@@ -51,7 +51,7 @@ def test_a_cluster_gets_two_shards_more_and_gives_them_back_while_clients_write(
     assert lost(access, grown.ledger) == []
     stack.preview("--expect-no-changes").ok()
 
-    # Roles change at run time: the nodes that leave are found where they are then, and so are the primaries that stay.
+    # Change roles first: scaling in must go by the live roles, not the declared ones.
     for name in ("node-4-2", "node-1-2"):
         stack.script("switchover", "--to", name).ok()
     stack.configure(shards="3")
@@ -70,7 +70,7 @@ def test_a_cluster_gets_two_shards_more_and_gives_them_back_while_clients_write(
 
 
 def told_by_sentinels(access: Access) -> list[tuple[str, str]]:
-    """By each sentinel: how many others it knows, and how many have to agree that the primary is down."""
+    """Return each sentinel's count of other sentinels and its quorum."""
     found = []
     assert access.inventory.sentinel is not None
     for node in access.inventory.sentinels:

@@ -1,4 +1,4 @@
-"""What a stack runs when its spec leaves that open, and what an image says of itself. Each test has one server."""
+"""Which engine a stack runs when its spec names none, and how an image's version is detected. One server per test."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The same life for every engine that the toolkit knows, with TLS; part of the full run."""
+"""The lifecycle tests for every known engine, with TLS; part of the full run."""
 
 import pytest
 

@@ -34,7 +34,7 @@ KEYS_PER_TYPE = 20
 
 
 def version_before(server):
-    """The newest tested engine whose data it reads; for the oldest, itself."""
+    """Return the newest other tested engine whose data `server` reads, or `server` itself if there is none."""
     older = [other for other in TESTED if other != server and reads_data_of(server, other)]
     return older[-1] if older else server
 
@@ -53,7 +53,7 @@ def write(stack: Stack, prefix: str) -> None:
 
 
 def data(stack: Stack) -> dict[bytes, Any]:
-    """Types and values. Moving a key shifts its expiry a little, so only whether it has one."""
+    """Return each key's type, value and whether it expires. Moving a key shifts the exact expiry."""
     found = contents(stack.access(), {b"tally-sum": "TALLY.GET"})
     return {key: (kind, value, expiry > 0) for key, (kind, value, expiry) in found.items()}
 
@@ -78,7 +78,7 @@ def archived_until(stack: Stack) -> int:
 
 
 def scale_and_recover(stack: Stack) -> None:
-    """The backup is of another shape than the one it goes into, and the point in time lies after both reshards."""
+    """Scale out and in, then restore a backup of the other shape and a point in time after both reshards."""
     change(stack, shards="4")
     backup, backed_up = json.loads(stack.script("backup", "create", "--json").ok().output), data(stack)
     change(stack, shards="3")

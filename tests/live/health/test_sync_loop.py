@@ -19,7 +19,7 @@ SPEC = {"topology": "replication", "replicas": 1, "replication": {"backlog": "1m
 
 @contextmanager
 def overflowing(primary):
-    """A copy of 1,000 keys takes 4 s, during which 8 MB are written."""
+    """Overflow the replica buffer: a full sync of 1,000 keys takes 4 s, during which 8 MB are written."""
     stop = threading.Event()
 
     def write():

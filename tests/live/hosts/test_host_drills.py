@@ -16,7 +16,7 @@ from topologies.servers.node_connections import Fleet
 
 DRILL_SECONDS = 400
 BACK = "writes are back"
-"""What a drill tells when a replica took over while the fault lasted."""
+"""The line that a drill prints when a replica took over during the fault."""
 
 pytestmark = [pytest.mark.full, pytest.mark.timed]
 

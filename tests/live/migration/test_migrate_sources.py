@@ -1,4 +1,4 @@
-"""Every kind of source is found behind one address, and accepts a relay, which nobody takes for a replica."""
+"""Every kind of source is discovered from one address, and accepts a relay without treating it as one of its replicas."""
 
 import shlex
 import threading
@@ -209,7 +209,7 @@ def test_a_cluster() -> None:
 
 
 def test_a_source_that_cuts_off_every_replica() -> None:
-    """It saves slowly, while more is written than it keeps for a replica. A real source does so with much data."""
+    """The source saves slowly while writes overflow its replica buffer, as happens with a large data set."""
     limits = (
         "--client-output-buffer-limit",
         "replica 1mb 1mb 1",

@@ -1,4 +1,4 @@
-"""Prometheus's own tool accepts the rules of every topology, and each alert fires in its case and in no other."""
+"""promtool accepts the rules of every topology, and each alert fires in its case and in no other."""
 
 import io
 import tarfile
@@ -70,7 +70,7 @@ FAILED_OVER = {  # after 20 s the primary dies, after 28 s the replica replaces 
 SWITCHED_OVER = {
     f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x19 stale",
     f'redis_node_role{{{PRIMARY}, role="replica"}}': "_x20 1x579",
-    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x20 stale",  # the look falls between the two changes
+    f'redis_node_role{{{REPLICA}, role="replica"}}': "1x20 stale",  # the scrape falls between the two changes
     f'redis_node_role{{{REPLICA}, role="primary"}}': "_x21 1x578",
 }
 SLOWLY_SWITCHED_OVER = SWITCHED_OVER | {  # on a busy machine
@@ -84,7 +84,7 @@ SWITCHED_OVER_TWICE = SWITCHED_OVER | {
     f'redis_node_role{{{REPLICA}, role="primary"}}': "_x23 1x14 stale",
 }
 FILLING = {f"redis_memory_used_bytes{{{PRIMARY}}}": f"{150 * MIB}+{MIB // 4}x200 {200 * MIB}x400"}
-"""It grows by 0.25 MiB per second, and stops after 200 s."""
+"""Memory use that grows by 0.25 MiB per second, and stops after 200 s."""
 RESTORED = {
     f"redis_node_up{{{PRIMARY}}}": always(0),
     f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x9 stale",

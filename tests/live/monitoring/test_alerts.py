@@ -56,7 +56,7 @@ class Faults:
         return Link(self._access, node).ask(*command)
 
     def reject_connections(self, node: NodeEntry) -> None:
-        """For a moment, so that the exporter can tell."""
+        """Lower `maxclients` only briefly, so that the exporter can connect again and report the rejections."""
         _, usual = self.ask(node, "CONFIG", "GET", "maxclients")
         link = Link(self._access, node)
         link.ask("CONFIG", "SET", "maxclients", FEW_CLIENTS)
@@ -80,7 +80,7 @@ class Faults:
         self.ask(self.primary[replica.shard], "CLIENT", "KILL", "TYPE", "replica")
 
     def fail_snapshot(self, node: NodeEntry) -> None:
-        """A server whose folder stays read-only ends itself, so that is for a moment only."""
+        """Make one BGSAVE fail. /data is read-only only briefly, because otherwise the server would exit."""
         container = engine().containers.get(node.container)
         container.exec_run("chmod 500 /data")
         self.ask(node, "BGSAVE")
@@ -94,7 +94,7 @@ class Faults:
         return [key for key in map(str, range(3000)) if any(first <= key_slot(key.encode()) <= last for first, last in ranges)]
 
     def let_memory_grow(self, node: NodeEntry, is_noticed: Callable[[], bool]) -> None:
-        """To three quarters at once, then slowly."""
+        """Fill three quarters of the memory at once, then keep adding slowly."""
         end = time.monotonic() + GROWING_SECONDS
         for key in self.own_keys(node):
             used, limit = (
@@ -130,7 +130,7 @@ def raise_every_alert(access: Access) -> dict[str, float]:
         inject()
 
     def missing(*names: str) -> str:
-        """Which of these alerts has not come; without names, which of all."""
+        """List the alerts among `names` (default: all expected ones) that have not fired."""
         return ", ".join(sorted(set(names or expected) - set(first_raised(stack, started, time.time()) or ())))
 
     def let_it_evict(node: NodeEntry) -> object:

@@ -1,6 +1,6 @@
 """A cluster is broken by hand in each way that `redis-topologies repair` knows, and repaired; no acknowledged write may be lost.
 
-Before each repair the dry run has to say the same and change nothing.
+Before each repair, the dry run must report the same problems and change nothing.
 """
 
 import json
@@ -49,7 +49,7 @@ def fleet(access: Access) -> Iterator[Fleet]:
 
 
 def slots_with_keys(live: ClusterSlots, owner: str, count: int) -> list[int]:
-    """Slots of `owner` of which the ledger has keys; an own part of them for each test, since slots change hands."""
+    """Return the first `count` slots of `owner` that hold keys of the ledger."""
     filled = {key_slot(f"kept:{number}".encode()) for number in range(KEYS)}
     return sorted(filled & set(live.slots_of(owner)))[:count]
 
@@ -59,7 +59,7 @@ def order(fleet: Fleet, node: str, *command: str | int) -> None:
 
 
 def migrate(access: Access, fleet: Fleet, source: str, target: str, slot: int, count: int) -> int:
-    """Move up to `count` keys of a slot, as a hand that moves slots does."""
+    """Move up to `count` keys of a slot with MIGRATE, as in a manual reshard."""
     keys: Any = fleet.links[source].ask("CLUSTER", "GETKEYSINSLOT", slot, count)
     if keys:
         entry = access.inventory.node(target)
@@ -74,7 +74,7 @@ def open_slot(fleet: Fleet, live: ClusterSlots, source: str, target: str, slot: 
 
 
 def repaired(stack: Stack, *kinds: str, at_rest: bool = True) -> dict[str, Any]:
-    """The dry run says that something is wrong, of each of `kinds`; then the repair, which ends with nothing left.
+    """Assert that the dry run finds each of `kinds`, then repair and assert that no problem is left.
 
     `at_rest`: the servers change nothing by themselves meanwhile, so both have to find the same.
     """
@@ -143,7 +143,7 @@ def test_stray_keys_go_home_and_second_copies_do_not_replace_what_the_owner_has(
 def test_a_slot_that_nobody_owns_goes_to_whoever_has_its_keys(stack: Stack, access: Access, ledger: Ledger, fleet: Fleet) -> None:
     live = look(access)
     untold, dropped = slots_with_keys(live, ONE, 2)
-    # A hand moved all keys and told the source, but died before it told the target.
+    # A manual reshard moved all keys and sent SETSLOT to the source, but not to the target.
     open_slot(fleet, live, ONE, THREE, untold)
     while migrate(access, fleet, ONE, THREE, untold, 100):
         pass

@@ -49,7 +49,7 @@ def cases(*axes: Iterable[str], in_suite: Collection[str]) -> list[Any]:
 
 
 def objects(stack: str) -> dict[str, Any]:
-    """What must stay: containers of nodes with the time of their start, volumes with their labels, the network."""
+    """Collect what an upgrade must keep: node containers with their start times, volumes with their labels, the network."""
     api, label = engine().api, {"label": f"redis-topologies.stack={stack}"}
     running = engine().containers.list(filters={"label": [label["label"], "redis-topologies.node"]})
     nodes = {container.name: (container.id, container.attrs["State"]["StartedAt"]) for container in running}

@@ -23,7 +23,7 @@ while client.get("cart") or client.info()["run_id"] == server:
     time.sleep(0.05)
 print("another server answers")
 """
-"""Ends when the fault has happened; its argument is the number of retries."""
+"""A client script that exits after the fault; its argument is the number of retries."""
 
 
 @pytest.fixture(scope="module")

@@ -18,7 +18,7 @@ def connect(stack):
 
 
 def replicated_write(stack, value):
-    """Returns the client; the value is on every replica."""
+    """Write a value, wait until every replica has it, and return the client."""
     client = connect(stack)
     client.set(KEY, value)
     target = {"target_nodes": client.get_node_from_key(KEY)} if stack.topology == "cluster" else {}

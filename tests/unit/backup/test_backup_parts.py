@@ -153,7 +153,7 @@ def test_a_backup_that_is_known_to_be_damaged_is_not_restored(tmp_path: Path, mo
 
 
 def test_only_the_beginning_of_an_archive_is_waited_for(tmp_path: Path) -> None:
-    """A backup right after `up` was refused, because the archive was just making its repository."""
+    """A backup right after `up` must wait, not fail, while the archive initialises its repository."""
     home = BackupHome(tmp_path)
 
     def create() -> str:
@@ -356,7 +356,7 @@ def test_settings_survive_the_way_through_the_inventory() -> None:
 
 SMALL_BYTES = 4096
 ASKED: list[bytes] = []
-"""What servers of tests were asked."""
+"""The requests that the fake servers received."""
 
 
 @contextmanager
@@ -436,13 +436,13 @@ def test_only_a_host_that_is_known_is_spoken_to_over_sftp(place: str, is_told: b
 
 @pytest.fixture
 def patient_restic(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A restic that tries for longer than anybody waits."""
+    """Put a fake restic on PATH that reports a refused connection and then hangs."""
     (tmp_path / "restic").write_text("#!/bin/sh\necho 'Load(<config/>) failed: connection refused' >&2; exec sleep 30\n")
     (tmp_path / "restic").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setattr(
         "topologies.backup.repository.restic.REACH_SECONDS", 2.0
-    )  # in which it has said so, also on a busy machine
+    )  # enough for the fake restic to print its error, even on a busy machine
 
 
 @pytest.mark.usefixtures("patient_restic")
@@ -490,7 +490,7 @@ def test_a_failover_while_a_backup_is_made_is_waited_for_and_a_move_of_slots_is_
     answers = list(later)
     monkeypatch.setattr(create, "ask_nodes", lambda *_: answers.pop(0) if len(answers) > 1 else answers[0])
     monkeypatch.setattr(create, "POLL_SECONDS", 0.001)
-    monkeypatch.setattr(create, "FAILOVER_SECONDS", 60.0 if stayed else 0.05)  # a busy machine is no failover that takes long
+    monkeypatch.setattr(create, "FAILOVER_SECONDS", 60.0 if stayed else 0.05)  # a busy machine must not cause a timeout
     fleet: Any = None
     assert create._slots_stayed(fleet, inventory("cluster"), (CLUSTER_SLOTS[0],)) is stayed
 

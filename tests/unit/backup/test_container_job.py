@@ -1,4 +1,4 @@
-"""How a job is talked to, and what making a backup decides on its way."""
+"""The protocol of backup jobs, and the decisions made while a backup is created."""
 
 import os
 import shutil
@@ -68,7 +68,7 @@ def test_a_folder_without_locks_need_not_be_unlocked(tmp_path: Path) -> None:
 
 
 def test_a_repository_that_is_gone_is_not_replaced_by_a_new_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The disk of the repository is not mounted: backups went to the disk below it, and success was reported."""
+    """If the repository's disk is not mounted, backups must not silently go to the file system under the mount point."""
     home, made = BackupHome(tmp_path), SimpleNamespace(ended=1.0, id="20260101T000000.000Z", suspicion=None)
     done: list[str] = []
 

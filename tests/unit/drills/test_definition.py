@@ -68,7 +68,7 @@ def test_the_loss_of_a_host_takes_all_its_nodes_and_never_the_clients() -> None:
 
 
 def test_the_loss_of_a_zone_takes_one_with_a_primary() -> None:
-    """Others cost no failover, and would prove nothing."""
+    """Losing a zone without a primary causes no failover, and would prove nothing."""
     stack = spread(inventory("cluster"))
     zones = {"a": {"zone": "rack-1"}, "b": {"zone": "rack-1"}, "c": {"zone": "rack-2"}}
     stack = stack.model_copy(update={"spec": {**stack.spec, "hosts": zones}})
@@ -115,7 +115,7 @@ def test_a_drill_that_loses_all_data_is_refused_without_objectives_for_backups()
 
 
 def test_a_drill_that_removes_a_node_with_its_data_needs_a_replica() -> None:
-    """`run-all` deleted a third of the keys of a cluster without replicas."""
+    """Otherwise `run-all` would delete a third of the keys of a cluster without replicas."""
     drill = catalogue()["replace-primary"]
     assert "needs 1 replica, and shop has 0" in (drill.misfit(inventory_of("cluster", replicas=0)) or "")
     assert drill.misfit(inventory("cluster")) is None

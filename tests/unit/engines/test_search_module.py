@@ -1,4 +1,4 @@
-"""What a stack with Search gets, and what it is told."""
+"""The ACL rules and warnings of a stack with the Search module."""
 
 import pytest
 

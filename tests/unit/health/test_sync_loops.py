@@ -1,4 +1,4 @@
-"""A loop of full syncs is told from a long copy, named with its cause, and not waited for."""
+"""A full-sync loop is distinguished from one long sync, reported with its cause, and not waited for."""
 
 from dataclasses import replace
 from datetime import UTC, datetime

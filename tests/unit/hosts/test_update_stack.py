@@ -1,4 +1,4 @@
-"""A command that runs `pulumi up` goes on without Docker hosts that the stack does not need."""
+"""A command that runs `pulumi up` skips unreachable Docker hosts that the stack does not need."""
 
 import json
 import os

@@ -98,7 +98,7 @@ def test_databases_that_came_into_use_later_are_read(monkeypatch: pytest.MonkeyP
 
 
 def test_a_stream_is_written_again_only_when_it_has_changed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Before Redis 7.0, the time that is left tells nothing."""
+    """Before Redis 7.0 only the remaining TTL can be read, and its decrease is not a change."""
     source, copy, events = Server({0: {b"log": (b"stream", b"value", 60_000)}}), Server(), Reported(None)
     follower = follow(monkeypatch, source, copy, events)
     follower.settle(10)
@@ -122,7 +122,7 @@ def test_a_stream_is_written_again_only_when_it_has_changed(monkeypatch: pytest.
     ],
 )
 def test_what_expires_is_no_write_of_an_application(monkeypatch: pytest.MonkeyPatch, events: list[str], written: bool) -> None:
-    """A service whose hash fields always expire moves, too."""
+    """A source whose hash fields keep expiring can still be migrated."""
     source, reported = Server({0: {b"session": (b"hash", b"value", 0)}}), Reported(None)
     follower = follow(monkeypatch, source, Server(), reported)
     follower.settle(10)
@@ -175,7 +175,7 @@ def test_an_event_may_arrive_in_parts() -> None:
 
 
 def test_flows_follow_while_a_new_process_reads_all_keys_again() -> None:
-    """A relay does not keep them all until somebody asks."""
+    """A relay cannot buffer all keys until they are read."""
     followed = []
 
     def follow(wait: bool) -> None:

@@ -1,4 +1,4 @@
-"""What keeps a source from moving, as far as figures tell."""
+"""Obstacles to a migration that show in the source's statistics."""
 
 from contextlib import nullcontext
 from dataclasses import replace

@@ -26,7 +26,7 @@ def test_every_rule_that_allows_writes_is_restricted(line: str, rules: list[str]
 
 
 def test_users_get_their_commands_back_and_keep_everything_else() -> None:
-    """Passwords may have been rotated since then, and users deleted or added. The own user of a return that was killed goes."""
+    """Passwords and users may have changed since the cut-over. The temporary user of a killed `migrate back` is deleted."""
     present = ["user shop on #2e ~* +@all -@write", "user new on #3d ~* +@all", f"user {OWN_USER} on #4c ~* +@all"]
     asked: list[tuple[str, ...]] = []
     server = cast(SourceConnection, SimpleNamespace(ask=lambda *_: present, ask_all=asked.extend))
@@ -69,7 +69,7 @@ class Users:
         ),  # after a rotation of passwords, or `redis-topologies up` of a stack
         ("user shop off #1f ~* +@all", []),
         ("user shop on #1f ~* +@all -@write +set", ["user shop on #1f ~* +@all -@write +set"]),
-        (f"user {OWN_USER} on #3d ~* +@all", []),  # of a return that was killed
+        (f"user {OWN_USER} on #3d ~* +@all", []),  # left by a killed `migrate back`
     ],
 )
 def test_users_who_may_write_again_are_noticed_whatever_else_has_changed(present: str, writers: list[str]) -> None:

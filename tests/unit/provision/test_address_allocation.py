@@ -1,4 +1,4 @@
-"""Stacks side by side: a stack keeps its slot index, and takes none that collides."""
+"""Stacks side by side: a stack keeps its address index, and takes none that collides."""
 
 from dataclasses import replace
 from ipaddress import IPv4Network
@@ -39,7 +39,7 @@ def test_kept_volumes_keep_the_index_of_a_destroyed_stack() -> None:
 
 
 def test_a_stack_that_had_to_move_comes_back_where_it_ran_last() -> None:
-    """The labels of its volumes have the addresses of the first `up` for ever."""
+    """Volume labels are immutable, so they still hold the address index of the first `up`."""
     first, last = 9, 12
     moved = FoundVolume("redis-shop-node-1-1-data", labels("shop", first), {"index": str(last)})
     unused = FoundVolume("redis-shop-sentinel-1-data", labels("shop", first))
@@ -54,7 +54,7 @@ def test_kept_volumes_whose_subnet_somebody_has_taken_move_to_a_free_one() -> No
 
 
 def test_a_stack_that_comes_back_keeps_its_addresses_whatever_else_is_in_its_block() -> None:
-    """Applications know its ports. Volumes of a stack that had to move once have the same index for ever."""
+    """Applications know its ports. The volumes of another stack that has moved may still be labelled with the same index."""
     index = (preferred_index("shop") + 9) % 64
     own = FoundVolume("redis-shop-node-1-1-data", labels("shop", index))
     moved = FoundVolume("redis-else-node-1-1-data", labels("else", index))
@@ -131,7 +131,7 @@ def test_what_the_user_declared_is_taken_as_it_is() -> None:
 
 
 def test_declared_addresses_work_when_all_default_ones_are_taken() -> None:
-    """It is what the refusal advises."""
+    """The error message recommends declaring them."""
     state = EngineState("local", networks=(FoundNetwork("all", ("10.0.0.0/8",), {}),))
     with pytest.raises(InvalidInput, match=r"set network\.subnet and network\.port_base"):
         allocate(SPEC, "shop", state)

@@ -9,7 +9,7 @@ from topologies.spec.fields.stack import Spec
 
 
 def test_a_forgotten_host_that_is_back_loses_its_old_containers_first(monkeypatch: pytest.MonkeyPatch, tmp_path) -> None:
-    """Their names are those of new ones. Its data does not matter while it is drained."""
+    """The old containers have the same names as the new ones. The host's data is irrelevant while it is drained."""
     hosts = {
         name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}", "drained": name == "c"}
         for number, name in enumerate("abc", start=1)

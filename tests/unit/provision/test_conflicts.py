@@ -1,4 +1,4 @@
-"""The guard refuses what must not happen, and lets the rest through; pure values only."""
+"""Which conflicts with the Docker engine's contents are refused before an update; pure values only."""
 
 import dataclasses
 from collections.abc import Mapping

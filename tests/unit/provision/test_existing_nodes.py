@@ -1,4 +1,4 @@
-"""What stands on the engine beside the plan: nodes that leave, nodes that join, and the shape that was last begun."""
+"""Existing containers compared with the plan: nodes that leave, nodes that join, and the goal of the last update."""
 
 import dataclasses
 

@@ -1,4 +1,4 @@
-"""What Pulumi knows of a host that is lost for good leaves its state, and nothing mentions it any more."""
+"""Forgetting a lost host removes its resources, and all references to them, from Pulumi's state."""
 
 import json
 from collections.abc import Callable

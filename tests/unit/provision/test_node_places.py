@@ -93,7 +93,7 @@ ZONES = {name: {**host, "zone": "x" if name in "ab" else "y"} for name, host in 
 
 @pytest.mark.parametrize("hosts", [HOSTS, ZONES], ids=["another host", "zones"])
 def test_the_data_of_a_stack_that_is_down_stays_where_it_is_until_it_is_up_again(hosts: dict[str, Any]) -> None:
-    """Another copy may be older, and a node that begins anew would take that."""
+    """A moved node starts empty, and could sync from an older copy."""
     assert placement(spec(hosts), "shop", BEFORE).moved_from
     for running in (set(), {(1, 1)}):
         assert placement(spec(hosts), "shop", BEFORE, running=running) == Placement(BEFORE)
@@ -103,7 +103,7 @@ def test_the_data_of_a_stack_that_is_down_stays_where_it_is_until_it_is_up_again
 
 
 def test_no_node_goes_to_an_added_host_that_does_not_answer() -> None:
-    """It would be gone where it is, and not come back."""
+    """The node would be removed from its current host, and could not start on the new one."""
     assert placement(spec(HOSTS), "shop", BEFORE, absent=["d"]) == Placement(BEFORE)
     drained = {**HOSTS, "a": {**HOSTS["a"], "drained": True}}
     (problem,) = placement(spec(drained), "shop", BEFORE, absent=["d"]).problems

@@ -42,7 +42,7 @@ def test_a_sentinel_that_has_moved_needs_nothing_from_its_old_volume() -> None:
 
 
 def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A host was forgotten with the only copy, its node began anew elsewhere, and when it came back `up` deleted that copy."""
+    """A forgotten host may return with the only copy of a node that restarted empty elsewhere. `up` must keep that copy."""
     shop = inventory_of("standalone", tls="required", hosts=HOSTS)
     (node,) = shop.data_nodes
     former = next(host for host in "abc" if host != node.docker_host)

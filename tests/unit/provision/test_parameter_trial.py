@@ -12,7 +12,7 @@ def plan_of(**fields: object) -> Plan:
 
 
 def state_of(plan: Plan, brought: Plan | None = None) -> EngineState:
-    """The image is there; `brought` is the plan whose files the carrier brought last."""
+    """Return an engine state that has the image. `brought` is the last deployed plan, which the carrier's labels record."""
     carrier = () if brought is None else (FoundContainer(plan.carrier, brought.carrier_labels, "", frozenset(), False),)
     return EngineState("", carrier, images={plan.image: "sha256:1"})
 

@@ -70,7 +70,7 @@ def test_containers_that_should_run_are_named_and_the_carrier_is_not() -> None:
 
 
 def test_the_state_names_the_engines_of_a_stack_on_several_hosts() -> None:
-    """The provider that Pulumi makes by itself is that of this environment's engine."""
+    """Pulumi's default provider stands for the local Docker engine."""
     providers = {"host-b": "ssh://b", "host-a": "ssh://a", "default_5_2_0": "unix:///other.sock"}
     prefix = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$pulumi:providers:docker::"
     resources = [
@@ -82,7 +82,7 @@ def test_the_state_names_the_engines_of_a_stack_on_several_hosts() -> None:
 
 
 def test_what_is_on_a_host_that_does_not_answer_is_left_out() -> None:
-    """Its provider, everything that this has made, its files, and the gates of its nodes."""
+    """That covers the host's provider and its resources, the host's files, and the gates of its nodes."""
     prefix = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$"
 
     def made(kind: str, name: str, host: str = "", **inputs: object) -> dict[str, object]:
@@ -102,7 +102,7 @@ def test_what_is_on_a_host_that_does_not_answer_is_left_out() -> None:
 
 
 def test_a_backup_agent_on_another_machine_is_not_taken_for_gone(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its engine has the same address as that of this machine. Pulumi would make another agent after reading what exists here."""
+    """Both machines' engines have the same address, so after a refresh here Pulumi would create a second agent."""
     credentials = {
         "urn": "urn:pulumi:shop::redis-topologies::redis:topology:Topology$pulumi-python:dynamic/redis:Credentials::credentials",
         "id": "credentials",
@@ -130,7 +130,7 @@ def test_a_backup_agent_on_another_machine_is_not_taken_for_gone(monkeypatch: py
 def test_while_nothing_runs_all_hosts_of_the_spec_may_have_data(
     engines: dict[str, str], runs: bool, expected: set[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """An `up` or `destroy` that is killed can leave the provider of the backup agent's engine alone."""
+    """A killed `up` or `destroy` can leave a state whose only provider is that of the backup agent's engine."""
     spec = SimpleNamespace(hosts={"a": SimpleNamespace(docker="tcp://new-a"), "b": SimpleNamespace(docker="tcp://b")})
     monkeypatch.setattr(SpecStack, "spec", lambda *_: spec)
     monkeypatch.setattr(recovery, "docker_client", lambda address: address)

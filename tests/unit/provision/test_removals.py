@@ -1,4 +1,4 @@
-"""What `up` asks about."""
+"""Which removals `up` asks the user to confirm."""
 
 import sys
 from types import SimpleNamespace

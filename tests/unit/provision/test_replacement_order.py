@@ -1,4 +1,4 @@
-"""In which order standing nodes are replaced, and what they note about themselves."""
+"""The order in which existing nodes are replaced, and the identity that they record on their volumes."""
 
 import dataclasses
 import itertools
@@ -22,7 +22,7 @@ def plan_of(topology: str, **fields: object) -> Plan:
 
 
 def engine_with(plan: Plan, primaries: tuple[str, ...] = (), images: dict[str, str] | None = None, down: str = "") -> EngineState:
-    """All containers stand with the old image, but for `images` (node -> image id); `down` does not run."""
+    """All containers have the old image, except those in `images` (node -> image id); the node `down` is stopped."""
     containers = tuple(
         FoundContainer(node.container, {}, (images or {}).get(node.name, OLD), frozenset(), node.name != down)
         for node in plan.nodes

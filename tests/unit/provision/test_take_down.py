@@ -201,7 +201,7 @@ def test_nobody_starts_or_removes_nodes_while_a_restore_exchanges_their_files(en
 def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_are_gone(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """After `redis-topologies down`, `redis-topologies down --data delete` was refused by such hosts."""
+    """Such hosts must also accept a `down --data delete` that follows a plain `down`."""
     used: list[str | None] = []
 
     def connect(_: str) -> Engine:
@@ -222,7 +222,7 @@ def test_hosts_that_want_a_certificate_are_asked_with_it_also_after_the_nodes_ar
 def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     accepts_loss: bool, engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Of a stack with persistence.policy none, `redis-topologies down` said that its data volumes are kept: they were empty."""
+    """With persistence.policy none the volumes are empty, so `down` must not claim that the data is kept."""
     inventory = inventory_of("standalone", change={"accept_loss": accepts_loss})
     seen = observed(inventory, {"node-1": NodeState("node-1", info=server(keys=5), forgets_at_stop=True)})
 
@@ -265,7 +265,7 @@ def test_a_server_that_hangs_may_have_data_that_no_volume_has(engine: Engine, mo
 def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
     engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It has no volume that stays. An interrupted update had left it, and the shard's other nodes stopped before `down`."""
+    """A temporary replica has no lasting volume. Here an interrupted update left one, and the shard's other nodes stopped."""
     inventory = inventory_of("replication", replicas=1)
     files = {"redis-shop-node-3": "port 6379\n", "redis-shop-node-4": "replicaof 10.0.0.1 6379\n"}
 
@@ -304,7 +304,7 @@ def test_stacks_of_a_failed_update_are_found_with_their_hosts() -> None:
 def test_data_on_this_environments_engine_goes_when_another_stack_of_the_program_has_hosts(
     engine: Engine, monkeypatch: pytest.MonkeyPatch, tmp_path: Any
 ) -> None:
-    """It stayed without a word, and the next `up` found it."""
+    """Otherwise the data would silently remain, and the next `up` would reuse it."""
     monkeypatch.setattr(module, "docker_client", lambda host: engine if host == "local" else EMPTY)
     urn = f"urn:pulumi:ci::shop::{COMPONENT_TYPE}$"
     local, remote = f"urn:pulumi:ci::shop::{PROVIDER_TYPE}::default::id", f"{urn}{PROVIDER_TYPE}::far-host-a::id"

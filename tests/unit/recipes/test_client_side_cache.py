@@ -11,7 +11,7 @@ KEY = CacheKey(command="GET", redis_keys=("a",))
 
 
 def remember(memory: ExpiringCache) -> None:
-    """As redis-py does it: once before it asks, once with the answer."""
+    """Store an entry as redis-py does: a placeholder before the request, then the reply."""
     for status in (CacheEntryStatus.IN_PROGRESS, CacheEntryStatus.VALID):
         memory.set(CacheEntry(cache_key=KEY, cache_value=b"1", status=status, connection_ref=None))
 

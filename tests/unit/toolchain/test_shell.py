@@ -78,7 +78,7 @@ def test_env_fails_without_a_folder_to_write_to_and_still_names_a_local_backend(
 
 
 def test_env_fails_in_a_plain_sh_that_cannot_know_where_it_lies(tmp_path: Path) -> None:
-    """A script would go on with neither backend nor passphrase."""
+    """Otherwise a script would continue with neither backend nor passphrase."""
     program = f". {ENV_SH}; echo $?"
     answer = subprocess.run(["sh", "-c", program], cwd=tmp_path, capture_output=True, text=True, check=False)
     expected = "0\n" if Path("/bin/sh").resolve().name == "bash" else "1\n"

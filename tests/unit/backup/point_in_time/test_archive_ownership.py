@@ -1,4 +1,4 @@
-"""Who was in charge of what at a second, when nodes serve for another shard than their own; and whose the archive is."""
+"""Which node served which slots at a given second after replicas changed shards, and which stack owns an archive."""
 
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -120,7 +120,7 @@ def test_a_loss_within_the_budget_is_reported_but_does_not_fail() -> None:
 
 
 def test_a_loss_within_the_budget_is_no_pass_when_other_writes_could_not_be_read() -> None:
-    """Five lost writes are allowed here; whether the hundreds on the unreadable lanes are there nobody knows."""
+    """Five lost writes are allowed here, but hundreds more are on lanes that cannot be read."""
     records = stories(Failover(rate=12, lost=5)).records
     finals = [place for place, record in enumerate(records) if isinstance(record, FinalRead) and record.lane >= 4]
     for place in finals:
@@ -153,7 +153,7 @@ def test_a_saved_history_gives_the_same_answers_as_the_live_one(tmp_path: Path) 
 
 
 def test_a_doctored_history_is_caught() -> None:
-    """Remove one acknowledged write from the final read's run, as a tool that hides a loss would have to find it there."""
+    """Remove the record of one acknowledged write, so that the history no longer matches the final read."""
     story = stories(GOOD)
     gone = next(
         number for number, record in enumerate(story.records)
@@ -174,7 +174,7 @@ def test_a_history_that_stops_in_the_middle_is_unknown() -> None:
 
 
 def interrupted_before_the_fault(*extra: Marker) -> Journal:
-    """Nobody knows of the writes of all shards between 0.5 and 0.9 s; the fault comes later."""
+    """Build a journal in which all writes between 0.5 and 0.9 s, before the fault, have an unknown outcome."""
 
     def doubt(record: Any) -> Any:
         early = isinstance(record, Operation) and record.kind == "write" and 0.5e9 <= record.start < 0.9e9
