@@ -5,13 +5,13 @@ from pathlib import Path
 from topologies.spec.fields.backup import BackupSettings
 
 LABEL = "redis-topologies.backup"
-"""On all of them; its value is the name of the stack."""
+"""Label on all backup containers and volumes; its value is the stack's name."""
 HOME = Path("/backup")
 LOCAL = "/repository"
 FILES = Path("/files")
-"""In a job that writes files for scratch servers: the volume for them."""
+"""Where a job mounts the volume on which it writes files for scratch servers."""
 FOREIGN_FILE_CAPABILITIES = ("CHOWN", "DAC_OVERRIDE", "FOWNER")
-"""What root needs to write among another user's files: on the volume of a server, or in a folder of the Docker host."""
+"""Capabilities that root needs to write among another user's files, on a server's volume or in a host folder."""
 
 
 def agent_container(stack: str) -> str:
@@ -19,17 +19,17 @@ def agent_container(stack: str) -> str:
 
 
 def home_volume(stack: str) -> str:
-    """The volume with the repository's password and the notes of jobs."""
+    """The volume with the repository password and the job status."""
     return f"redis-{stack}-backup"
 
 
 def archive_volume(stack: str) -> str:
-    """The volume with append-only files that wait for the repository."""
+    """The volume that buffers append-only files until they are uploaded."""
     return f"redis-{stack}-archive"
 
 
 def repository_volume(stack: str) -> str:
-    """The repository of a stack that names none."""
+    """The default repository volume."""
     return f"redis-{stack}-repository"
 
 

@@ -53,8 +53,8 @@ def copy_source(
 ) -> tuple[Status, Compared]:
     """Copy a source into a stack, pass on its changes, and compare both. Call `cut_over` afterwards.
 
-    Goes on where an earlier run stopped, unless `again`. Raises HoldsData when the stack has data and `replace` is False, and
-    CheckFailed when it cannot hold the data of the source, or differs from it after the copy.
+    Resumes an earlier run unless `again`. Raises HoldsData if the stack has data and `replace` is False, and CheckFailed if it
+    cannot hold the source's data or differs from it after the copy.
     """
     stack = access.inventory.stack
     with locks_of(access).hold(MIGRATION), telling_what_stays_closed(access, say):
@@ -85,7 +85,7 @@ def copy_source(
 
 @contextmanager
 def resumed(record: Record, access: Access, say: Report, report: Watch) -> Iterator[Flows]:
-    """The flows that `copy_source` has brought in sync. Raises CheckFailed when they cannot go on."""
+    """Resume the flows that `copy_source` has synced. Raises CheckFailed if that is not possible."""
     again = f"copy everything again with `redis-topologies migrate run --to {access.inventory.stack}`"
     flows = _left(record.source, access, say, report)
     if flows is None:
@@ -119,7 +119,7 @@ def foresee_stack_problems(source: Source, access: Access) -> Iterator[str]:
 
 
 def _require_movable(source: Source, access: Access, say: Report) -> None:
-    """Everything that can be checked before the source is read. `plan` foresees the same (obstacles.py)."""
+    """Run the checks that are possible before the copy. `plan` runs the same ones (obstacles.py)."""
     _require_other_servers(source, access, _present_targets(access, say))
     require_same_time(source, stack_as_source(access), report=say)
     engine = access.inventory.engine
@@ -155,7 +155,8 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
     if not again and (flows := _left(source, access, say, report)):
         try:
             if flows.open():
-                write_record(access.inventory.stack, Record(source, is_mirrored=bool(flows.mirror)))  # its replicas may be others
+                # its replicas may have changed
+                write_record(access.inventory.stack, Record(source, is_mirrored=bool(flows.mirror)))
                 say("going on where an earlier run stopped")
                 return flows
         except StartAgain as error:
@@ -172,7 +173,7 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
     say(f"closing stack {stack} to applications, and emptying it")
 
     def last_look() -> None:
-        """Applications could write until now."""
+        """Check again that the stack is empty: applications could write until it was closed."""
         if not may_empty:
             require_empty(access, _present_targets(access, say))
 
@@ -189,9 +190,9 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
 
 
 def require_limits(access: Access, say: Report, coming_bytes: int = 0) -> None:
-    """Raises CheckFailed when a copy takes more memory than its servers have once they are open: the source may have grown.
+    """Raise CheckFailed if the copy exceeds the memory limit that applies once the stack opens: the source may have grown.
 
-    `coming_bytes` is what all of them will hold together when they have caught up.
+    `coming_bytes` is the expected total of all primaries after catching up.
     """
     primaries = _present_targets(access, say).primaries
 
@@ -225,7 +226,7 @@ def _present_targets(access: Access, say: Report) -> TargetShards:
 
 
 def _connect(source: Source, access: Access, say: Report, report: Watch) -> tuple[list[Relay], Mirror | None]:
-    """Relays that have the data of the source, through a mirror where it accepts no replica."""
+    """Start relays and wait for their sync. Falls back to a mirror if the source refuses replication."""
     stack, engine = access.inventory.stack, relay_engine(source, access.inventory.engine)
     forget_everything(stack)
 
@@ -246,7 +247,7 @@ def _connect(source: Source, access: Access, say: Report, report: Watch) -> tupl
 
 
 def _left(source: Source, access: Access, say: Report, report: Watch) -> Flows | None:
-    """What an earlier run from the same servers has left, if all of it still runs and nobody else has written to the stack."""
+    """The flows of an earlier run from this source; None unless its relays still run and the stack has stayed closed."""
     stack = access.inventory.stack
     record, relays = read_record(stack), find_relays(stack, TO_STACK)
     if record is None or record.state != "copying" or not _is_from(record, source):
@@ -257,9 +258,9 @@ def _left(source: Source, access: Access, say: Report, report: Watch) -> Flows |
         return None
     try:
         _await_copies(relays, report)
-    except CheckFailed:  # for example because the password was changed; new relays say it again when it is not that
+    except CheckFailed:  # perhaps a changed password; any other cause recurs with new relays
         return None
-    # A new mirror process writes every key again, more than a relay keeps: the flows follow meanwhile.
+    # A new mirror process rewrites every key, more than a relay buffers, so the flows must follow while it does.
     mirror = open_mirror(stack, relay_engine(source, access.inventory.engine), source) if record.is_mirrored else None
     return Flows(relays, stack_as_target(access), say, report, mirror)
 

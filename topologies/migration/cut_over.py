@@ -1,4 +1,4 @@
-"""Moves the writes from the source to the stack, and back: they pause, the last changes arrive, and the other side opens."""
+"""Cut-over and its reversal: pause writes, apply the last changes, and open the other side."""
 
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -34,33 +34,36 @@ from topologies.stack.lock import MIGRATION
 from topologies.stack.stack import locks_of
 
 REACH_SECONDS = 5.0
-"""How long the last changes may take. Then writes pass again where they did, and nothing has changed."""
+"""Timeout for the last changes. When it expires, the switch is undone and writes resume on the old side."""
 MOST_SURPLUS = 0.1
-"""The part of the source's keys that applications may have deleted from the stack; a return deletes them at the source."""
+"""Maximum fraction of the source's keys that may be missing from the stack. A return deletes them at the source."""
 WATCH_SECONDS = 5.0
-"""How long nobody may write to a source that cannot refuse it."""
+"""How long to watch for writes on a source that cannot refuse them."""
 
 
 @dataclass(frozen=True)
 class Switch:
-    """What it took to move the writes. `seconds` is the time in which nobody could write; `reached` and `compared` say how
-    much of it had passed when the last changes had arrived, and when they were compared."""
+    """Timings and counts of a switch.
+
+    `seconds` is the length of the write pause. `reached` and `compared` are the seconds into it at which the last changes had
+    arrived and had been compared.
+    """
 
     seconds: float
     reached: float
     compared: float
     keys: int
-    """All keys that were compared, before writes stopped."""
+    """Keys compared before the pause."""
     last_keys: int
-    """Those that were compared while they had stopped."""
+    """Keys compared during the pause."""
     keys_left_out: int = 0
     fields_left_out: int = 0
-    """At most so many keys, and fields of hashes, were copied but not compared, because they were about to expire."""
+    """Upper bounds on the keys and hash fields that were copied but not compared, because they were about to expire."""
 
 
 @dataclass(frozen=True)
 class Steps:
-    """What moves the writes while they pause. Everything that can be read or connected before is ready."""
+    """The steps that run during the write pause. Their reads and connections are prepared beforehand."""
 
     refuse_writes: Callable[[], None]
     open_target: Callable[[], None]
@@ -68,7 +71,7 @@ class Steps:
 
 @dataclass(frozen=True)
 class Turn:
-    """What differs between the two ways. `prepare` comes just before writes pause, and `undo` when they go on where they were."""
+    """The direction-specific parts of a switch. `prepare` runs just before the pause, `undo` if the switch is aborted."""
 
     prepare: Callable[[], AbstractContextManager[Steps]]
     undo: Callable[[], None]
@@ -103,7 +106,8 @@ def cut_over(access: Access, are_stopped: bool, say: Report, report: Watch) -> S
                 _require_same_shards(source, present_source(source, source.login))
                 require_limits(access, say)
                 write_record(stack, refused)
-                close_next_starts(containers, nodes, f"{CHECK}{record.source.name}")  # what applications write is not given up
+                # so that application writes are not discardable
+                close_next_starts(containers, nodes, f"{CHECK}{record.source.name}")
                 primaries = [access.inventory.node(name) for name in flows.shards]  # the others follow
                 with (
                     prepared_record(stack, refused.with_state("moved")) as note_move,
@@ -182,7 +186,7 @@ def confirm(access: Access) -> None:
 
 
 def _refuse_again(stack: str, record: Record, old: SourceWrites) -> Record:
-    """Nobody may write to the source while it is overwritten. Users get back the rules that they have had last."""
+    """Block writes to the source while it is overwritten, and record the users' latest rules for restoring them."""
     writers = old.read_writers()
     if any(writers.values()):
         record = record.with_writers(writers)
@@ -194,7 +198,7 @@ def _refuse_again(stack: str, record: Record, old: SourceWrites) -> Record:
 def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool, say: Report, report: Watch) -> Switch:
     stack = access.inventory.stack
     containers, nodes = Containers(access.inventory), access.inventory.data_nodes
-    closed_for = f"{CHECK}{record.source.name}"  # nobody gives the data of the stack up before the source is open
+    closed_for = f"{CHECK}{record.source.name}"  # the stack's data must not count as given up until the source is open
     with ExitStack() as resources:
         target = resources.enter_context(writable_source(record, old))
         present = stack_as_source(access)
@@ -212,7 +216,7 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
             _require_hardly_anything_lost(flows, record, stack)
         flows.remove_surplus()  # else a change would build on a key that applications have deleted from the stack
         flows.copy()
-        flows.remove_surplus()  # what has expired in the stack meanwhile
+        flows.remove_surplus()  # keys that expired in the stack meanwhile
 
         @contextmanager
         def prepare() -> Iterator[Steps]:
@@ -234,7 +238,7 @@ def _copy_back(access: Access, record: Record, old: SourceWrites, discard: bool,
 
 
 def _with_present_replicas(source: Source) -> Source:
-    """The source with the replicas that it has got since the copy; they have to refuse writes, too."""
+    """Add the replicas that have joined the source since the copy; they must refuse writes too."""
     present, known = present_source(source, source.login), {str(server) for server in source.servers}
     _require_same_shards(source, present)
     added = (server for server in present.servers if not server.is_primary and str(server) not in known)
@@ -250,7 +254,7 @@ def _require_same_shards(source: Source, present: Source) -> None:
 
 
 def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:
-    """Fields of INFO that only the primaries have whose data the flows bring."""
+    """The INFO fields that identify each primary that the flows copy from."""
     if flows.mirror:
         return [{"role": "master", **({"run_id": server.run_id} if server.run_id else {})} for server in source.primaries]
     return [{"role": "master", "master_replid": history} for history in flows.histories()]
@@ -258,11 +262,11 @@ def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:
 
 @contextmanager
 def _no_checkpoints_after_failure(source: Target, flows: int) -> Iterator[None]:
-    """Leave no key of ours at the source: another return begins anew."""
+    """On failure, remove our checkpoint keys from the source, so that the next return starts from scratch."""
     try:
         yield
     except BaseException:
-        with suppress(ToolkitError):  # whatever opens the source later removes them, too
+        with suppress(ToolkitError):  # opening the source later removes them too
             remove_checkpoints(source, flows)
         raise
 
@@ -282,7 +286,7 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
 
 
 def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say: Report) -> Switch:
-    """Compare everything, let writes wait, bring the last changes, compare those, and let writes pass on the other side."""
+    """Compare all keys, pause writes, apply and compare the last changes, and open the other side."""
 
     def present_offsets() -> Sequence[int]:
         return [flows.mirror.settle(REACH_SECONDS)] if flows.mirror else writes.offsets()
@@ -316,7 +320,7 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
             raise
         # From here on, another run of the same command completes what this one cannot.
         steps.refuse_writes()
-        if (latest := present_offsets()) != offsets:  # the servers end the pause by themselves, should this have taken too long
+        if (latest := present_offsets()) != offsets:  # the pause may have expired, letting more writes through
             flows.reach(latest, REACH_SECONDS)
         steps.open_target()
         seconds = time.monotonic() - began
@@ -333,7 +337,7 @@ def _require_record(stack: str) -> Record:
 
 
 def open_stack(access: Access, record: Record) -> None:
-    """End a cut-over: open the stack for good, and stop the relays. Does no harm twice.
+    """Finish a cut-over: open the stack permanently, and stop the relays. Idempotent.
 
     Raises Busy while a backup is restored into the stack.
     """

@@ -1,10 +1,10 @@
-"""Follows a source that accepts no replica, as managed services do: reads its keys, and reads each one again when it has changed.
+"""Mirrors a source that refuses replication, as managed services do: reads all keys, then rereads those that change.
 
-The mirror, a server on this machine, holds what was read. The rest of a migration uses it as its source. The source has to report
-changes by keyspace notifications. They are sent once: when a connection breaks, everything is read again.
+The mirror is a local server that the rest of the migration uses as its source. Changes arrive as keyspace notifications, which
+are not redelivered, so a broken connection means reading everything again.
 
-Some changes are not reported. `settle` finds them: those of consumer groups, vector sets and functions by reading these again;
-new vector sets, new keys of modules, and changes of whole databases, by the number of calls.
+Some changes send no notification, and `settle` finds them. It rereads consumer groups, vector sets and functions. It detects new
+vector sets, new module keys and changes of whole databases by command call counts.
 """
 
 import threading
@@ -34,14 +34,14 @@ from topologies.waiting import Wait
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""
 REPORTING_MODULES = ("json.", "ts.")
-"""The writes of other modules, such as Bloom, count as not reported."""
+"""Modules that send keyspace notifications. Others, such as Bloom, are assumed not to."""
 NO_WRITES = frozenset({b"expired", b"hexpired", b"evicted", b"keymiss"})
 """Events that come without a write of an application. After `hexpired`, `del` says that no field was left."""
 REPORTED_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash"})
-"""Of other keys, some changes are not reported."""
+"""Types for which every change sends a notification."""
 CHECKSUM = slice(-8, None)
 MOST_KEYS, BATCH_BYTES = 500, 4 << 20
-"""Read at once: the source answers nobody else meanwhile."""
+"""Limits per batch of reads, which blocks the source."""
 SCAN_COUNT = 1000
 WAIT_SECONDS = 0.02
 SETTLE_SECONDS = 60.0
@@ -59,7 +59,7 @@ class KeyFollower:
         self._client = client
         self._changed: dict[Key, None] = {}
         self._silent: dict[Key, bytes] = {}
-        """The checksum of each key of which some changes are not reported, as the mirror has it. That of its expiry is."""
+        """Checksums of the mirrored keys that can change without a notification. Expiry changes are always notified."""
         self._functions = b""
         self._most_keys = MOST_KEYS
         self._stop, self._marks, self._seen = threading.Event(), 0, 0
@@ -67,9 +67,9 @@ class KeyFollower:
         self._is_complete = False
         self.keys = 0
         self._writes, self.written = 0, 0
-        """How many changes applications have made until now, and until the last `settle`."""
+        """Counts of application writes: so far, and as of the last `settle`."""
         self._field_expired: Key | None = None
-        """The key of the latest event, when a field of it had expired."""
+        """The key of the latest event, if that was `hexpired`."""
         self._thread = threading.Thread(target=self._follow, name=f"mirror of {self._name}", daemon=True)
         self._thread.start()
 
@@ -130,7 +130,7 @@ class KeyFollower:
             self._problem = error
 
     def _calls(self) -> list[int]:
-        """How often commands ran that report nothing."""
+        """The call counts of write commands that send no notification."""
         calls = count_calls(info_fields(bytes(self._source.ask("INFO", "commandstats")).decode()))
         of_modules = sorted(name for name in calls if "." in name and not name.startswith(REPORTING_MODULES))
         return [calls.get(name, 0) for name in (*NOT_REPORTED, *filter(self._may_write, of_modules))]
@@ -248,7 +248,7 @@ class Mirror:
 
     @property
     def written(self) -> int:
-        """How many changes applications had made at the last `settle`, since the mirror follows the source."""
+        """The number of application writes between the start of mirroring and the last `settle`."""
         return sum(follower.written for follower in self._followers)
 
     def require_notifications(self) -> None:
@@ -267,14 +267,14 @@ class Mirror:
             follower.close()
 
     def settle(self, seconds: float = SETTLE_SECONDS) -> int:
-        """Wait until the mirror has every change until now; returns where its stream of changes ends."""
+        """Wait until the mirror has every change made so far; returns its replication offset."""
         for follower in self._followers:
             follower.settle(seconds)
         return int(self._server.server.ask_once(server_fields)["master_repl_offset"])
 
 
 def open_mirror(stack: str, engine: Engine | str, source: Source) -> Mirror:
-    """Begin to follow a source; goes on with the mirror that an earlier command has left."""
+    """Start mirroring a source, reusing the mirror of an earlier command if there is one."""
     require_notifications(source)
     servers = find_relays(stack, MIRROR)
     if not servers:

@@ -1,4 +1,4 @@
-"""Keyspace notifications, with which a source that accepts no replica reports its changes; and the proof that they arrive."""
+"""Subscribes to the keyspace notifications of a source that refuses replication, and checks that they arrive."""
 
 import secrets
 from contextlib import closing, suppress
@@ -20,14 +20,14 @@ from topologies.servers.replies import pairs
 CHANNELS = "__keyspace@*__:*"
 PARAMETER = "notify-keyspace-events"
 ALL_KINDS = frozenset("g$lshzxet")
-"""What `A` in that parameter stands for."""
+"""Event classes that are accepted in place of the alias `A`."""
 PROBE = "redis-topologies:probe:"
 PROBE_WRITES = {"set": ("1",), "rpush": ("1",), "sadd": ("1",), "hset": ("1", "1"), "zadd": ("1", "1"), "xadd": ("*", "1", "1")}
 """One command for each class of events, with its arguments. Its event has the same name."""
 
 
 class Events:
-    """The changes that a server reports. redis-py gives up a connection on which half an event has come."""
+    """A subscription to keyspace events. It reads the socket itself: redis-py disconnects on a timeout in mid-message."""
 
     def __init__(self, client: Any) -> None:
         self._connection = take_connection(client)
@@ -37,7 +37,7 @@ class Events:
             raise Unreachable("it does not answer PSUBSCRIBE")
 
     def ping(self) -> None:
-        """Ask for an answer that comes after all events until now."""
+        """Send PING as a barrier: its reply follows all earlier events."""
         self._send("PING")
 
     def next(self, seconds: float) -> list[bytes] | None:
@@ -106,7 +106,7 @@ def _counts_commands(connection: SourceConnection) -> bool:
 
 
 def _is_switched_on(connection: SourceConnection) -> bool | None:
-    """What the server's settings say; None when it hides them."""
+    """Whether notify-keyspace-events enables all needed events; None if the server hides the setting."""
     with suppress(Refused):
         if (flags := pairs(connection.ask("CONFIG", "GET", PARAMETER)).get(PARAMETER)) is not None:
             return "K" in str(flags) and ("A" in str(flags) or {*str(flags)} >= ALL_KINDS)

@@ -1,4 +1,4 @@
-"""What keeps the data of a source from moving. `run` and `back` look before they change anything, and `plan` foresees it."""
+"""Checks whether a source's data can be migrated. `run` and `back` check before any change, and `plan` reports the same."""
 
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -121,7 +121,7 @@ def require_same_time(*sides: Source, report: Report = lambda _: None) -> None:
 
 
 def clock_problem(clocks: Mapping[str, tuple[float, float]]) -> str:
-    """Why clocks cannot be trusted, given the least and most seconds by which each is ahead; empty when they agree. Pure."""
+    """Describe excessive clock skew, given each clock's (minimum, maximum) offset in seconds; empty if they agree. Pure."""
     fast, slow = max(clocks, key=lambda name: clocks[name][0]), min(clocks, key=lambda name: clocks[name][1])
     if (ahead := clocks[fast][0] - clocks[slow][1]) <= CLOCK_TOLERANCE_SECONDS:
         return ""
@@ -154,7 +154,7 @@ def foresee_refusals(source: Source, facts: SourceFacts, spec: Spec) -> Iterator
 
 
 def foresee_detours(source: Source, facts: SourceFacts) -> Iterator[str]:
-    """What the commands will do in another way than usual, or may need."""
+    """Describe the fallbacks and extra steps that this source will need."""
     if not _accepts_replica(source):
         yield "the source accepts no replica from this login, so `run` reads it key by key"
     elif modules := sorted(facts.modules - {VECTOR_SETS}):
@@ -165,7 +165,7 @@ def foresee_detours(source: Source, facts: SourceFacts) -> Iterator[str]:
 
 
 def size_obstacles(facts: SourceFacts, spec: Spec) -> Iterator[str]:
-    """What a stack with this spec has too little of, if keys spread evenly over its shards. Pure."""
+    """Report too few databases or too little memory in the spec, assuming that keys spread evenly over the shards. Pure."""
     databases = database_limit(spec.topology, {"data": {name: str(value) for name, value in spec.parameters.items()}})
     if missing := ", ".join(str(number) for number in sorted(facts.keys) if number >= databases):
         remedy = "use another topology, or Valkey 9 with cluster-databases" if spec.topology == "cluster" else "raise databases"

@@ -1,4 +1,4 @@
-"""The servers from which data moves in: any Redis or Valkey that this machine reaches."""
+"""Discovers the servers of a migration source: any Redis or Valkey reachable from this machine."""
 
 import ssl
 from collections.abc import Callable, Iterable, Mapping
@@ -20,7 +20,7 @@ from topologies.stack.inventory import DEFAULT_DATABASES, Topology
 
 SCHEMES = {"redis": False, "rediss": True}
 RELAY_NAME = "relay.redis-topologies"
-"""The address that a relay announces, so that nobody takes it for a replica of the source."""
+"""The address that a relay announces, so that it is not mistaken for one of the source's replicas."""
 OLDEST_FOR_RETURN = (7, 0)
 EngineName = Literal["redis", "valkey"]
 EXAMPLE = "redis://USER@HOST:PORT"
@@ -28,7 +28,7 @@ EXAMPLE = "redis://USER@HOST:PORT"
 
 @dataclass(frozen=True)
 class SourceAddress:
-    """Where a user says that the source is. `service` names the primary at sentinels that watch several."""
+    """The source address given by the user. `service` selects the primary at sentinels that watch several."""
 
     host: str
     port: int
@@ -56,7 +56,7 @@ class SourceAddress:
 
 @dataclass(frozen=True)
 class Source:
-    """The source as it is now, with the way to log in. `stack` is its name when it is one."""
+    """A source's current servers and its login. `stack` is set if the source is itself a stack."""
 
     topology: Topology
     engine: EngineName
@@ -75,7 +75,7 @@ class Source:
 
     @property
     def name(self) -> str:
-        """What the migration from it is called."""
+        """The name of the migration from this source."""
         return f"{MIGRATION}{self.primaries[0]}"
 
     def to_data(self) -> dict[str, Any]:
@@ -101,7 +101,7 @@ def system_certificates() -> str:
 
 
 def find_source(address: SourceAddress, login: Login, sentinel_password: str = "") -> Source:
-    """Look at the server at an address, and at those that it knows.
+    """Discover a source's topology, starting from one address.
 
     Raises SourceLoginRefused, Unreachable, CheckFailed, UsageError.
     """
@@ -162,9 +162,10 @@ def _uses_other_databases(source: Source) -> bool:
 
 
 def _with_tls_name(server: SourceServer, login: Login, names: Iterable[str]) -> SourceServer:
-    """A server that another one has reported, with the name that its certificate is valid for.
+    """Set `tls_name` on a discovered server to a name that its certificate is valid for.
 
-    Servers report addresses, and certificates often have only DNS names: then one of `names` counts, or the authority alone.
+    Servers report IP addresses, but certificates often have only DNS names. This tries the address, then `names`, then any name
+    if the CA is private.
     """
     if not login.ca:
         return server
@@ -174,7 +175,7 @@ def _with_tls_name(server: SourceServer, login: Login, names: Iterable[str]) -> 
             SourceConnection(named, login).close()
         except WrongCertificateName:
             continue
-        except Unreachable:  # whoever needs this server finds out, too
+        except Unreachable:  # reported later, if this server is needed
             break
         return named
     return server
@@ -185,9 +186,9 @@ def _name_of(server: SourceServer) -> str:
 
 
 def _require_identity(server: SourceServer, login: Login, role: str, is_it: Callable[[SourceConnection], bool]) -> dict[str, str]:
-    """The fields of INFO of a server that another one has reported; raises NotOurs when a stranger answers at its address.
+    """Return the INFO fields of a discovered server. Raises NotOurs if a different server answers at its address.
 
-    Behind a forwarded port or NAT, the same address means another server here than there.
+    That can happen behind port forwarding or NAT.
     """
     with SourceConnection(server, login) as connection:
         if not is_it(connection):
@@ -300,7 +301,7 @@ def engine_in(fields: Mapping[str, str]) -> tuple[EngineName, str]:
 
 
 def _databases(server: SourceServer, fields: Mapping[str, str], login: Login, parameter: str = "databases") -> int:
-    """How many databases it has; where nobody may ask, the default, or as many as are used."""
+    """The server's database count. If CONFIG GET is refused, it is inferred from SELECT and the databases in use."""
     used = max(keys_by_database(fields), default=0) + 1
     with SourceConnection(server, login) as connection:
         with suppress(Refused):

@@ -14,9 +14,9 @@ from topologies.servers.replies import Reply, Slots, info_fields, text
 from topologies.servers.timeouts import Timeouts
 
 TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=10.0)
-"""The source can be far away."""
+"""Generous, because the source may be remote."""
 WITHOUT_CERTIFICATE = ("certificate required", "handshake failure", "reset by peer", "closed by server", "eof", "broken pipe")
-"""How a client learns that a server wanted its certificate, depending on the version of TLS and on timing."""
+"""Errors that suggest a missing client certificate. They vary with the TLS version and timing."""
 
 
 class SourceLoginRefused(Unreachable):
@@ -31,8 +31,8 @@ class WrongCertificateName(Unreachable):
 class Login:
     """How to log in to the servers of the source. Empty without authentication.
 
-    For TLS, `ca` holds the trusted certificates, and `certificate` the client's own with its key. `is_private_ca`: the user has
-    named the authority, so strangers have no certificates of it.
+    For TLS, `ca` holds the trusted certificates, and `certificate` the client certificate with its key. `is_private_ca`: the user
+    supplied the CA, so any certificate that it has signed is trusted.
     """
 
     user: str = ""
@@ -46,8 +46,8 @@ class Login:
 class SourceServer:
     """One server of the source.
 
-    `announce_as` is a replica's address that a relay borrows, so that Sentinel gets to know none. `tls_name` is as in
-    ForeignTls. `run_id` is that of the process that was last proven to belong to the source; empty when none was.
+    `announce_as` is an existing replica's address, which a relay announces so that Sentinel does not discover it. `tls_name` is
+    as in ForeignTls. `run_id` identifies the process last verified to belong to the source; empty if none was.
     """
 
     host: str
@@ -84,7 +84,7 @@ class SourceConnection:
         return self.ask_all([command])[0]
 
     def ask_all(self, commands: Sequence[Sequence[str | int]]) -> list[Reply]:
-        """The replies to commands that are sent at once; raises the first of their errors when all were carried out."""
+        """Pipeline commands and return their replies. Raises the first error after all have run."""
         replies: list[Reply] = []
         refusal: redis.ResponseError | None = None
         try:

@@ -1,4 +1,4 @@
-"""Stops writes on the servers that applications use: for a moment, and for good after the cut-over."""
+"""Pauses writes on a source during the cut-over, and blocks them with ACLs afterwards."""
 
 import contextlib
 import logging
@@ -18,14 +18,14 @@ from topologies.servers.node_connections import Refused
 from topologies.servers.replies import items, keys_by_database, text
 
 PAUSE_MS = 15_000
-"""Writes pass again by themselves when this process is killed meanwhile."""
+"""The pause expires after this time, in case this process is killed."""
 OLDEST = (6, 2)
-"""Redis 6.2 can let writes wait, and 6.0 has users, whose writes can be refused."""
+"""CLIENT PAUSE WRITE needs Redis 6.2; ACLs need 6.0."""
 OWN_USER = "redis-topologies-migration"
-"""Writes to the source on the way back, while its own users may not."""
+"""The temporary user that writes to the source during `migrate back`, while the source's own users may not."""
 NO_WRITES = "-@write"
 SELECTOR = re.compile(r" \((.*?)\)(?= |$)")
-"""Further rules of a user in ACL LIST, each of which allows commands by itself."""
+"""Matches a selector in a line of ACL LIST. Each selector grants commands independently."""
 
 log = logging.getLogger(__name__)
 
@@ -47,10 +47,10 @@ def _selectors(found: Iterable[str]) -> list[str]:
 
 
 class SourceWrites:
-    """A connection to each server; `primaries` are the names of those that take writes.
+    """Controls writes on a source, through one connection per server.
 
-    With `are_stopped`, nobody writes there any more, and nothing here has an effect: for servers that cannot refuse writes.
-    `expected` has, for each primary, fields of INFO by which it is recognised.
+    `are_stopped` is for servers that cannot refuse writes: the applications are stopped, so pausing and refusing do nothing.
+    `expected` has the INFO fields that identify each of the `primaries`.
     """
 
     def __init__(
@@ -83,18 +83,18 @@ class SourceWrites:
         return replace(source, servers=tuple(replace(one, run_id=found.get(str(one), one.run_id)) for one in source.servers))
 
     def left_out(self, source: Source) -> list[str]:
-        """The replicas of a source that do not answer here, or in whose place a stranger does."""
+        """The source's replicas that are unreachable from here, or at whose address a different server answers."""
         return [str(server) for server in source.servers if str(server) not in self._connections]
 
     def pause(self) -> None:
-        """Let writes wait. Raises CheckFailed when applications may write to another server by now."""
+        """Pause writes. Raises CheckFailed if a primary has changed since the copy."""
         self.require_same_primaries()
         if self.are_stopped:
             return
         list(self._pool.map(lambda name: self._connections[name].ask("CLIENT", "PAUSE", PAUSE_MS, "WRITE"), self._primaries))
 
     def resume(self) -> None:
-        """Let writes pass again. Raises nothing: the pause also ends by itself."""
+        """Unpause writes. Errors are only logged, because the pause expires anyway."""
         for name, error in self._ask_each(self._primaries, "CLIENT", "UNPAUSE").items():
             log.info("writes on %s wait for up to %d ms: %s", name, PAUSE_MS, error)
 
@@ -109,7 +109,7 @@ class SourceWrites:
         return errors
 
     def offsets(self) -> list[int]:
-        """Where the stream of changes of each primary ends."""
+        """The replication offset of each primary."""
         found = self._pool.map(lambda name: self._connections[name].info("replication"), self._primaries)
         return [int(fields["master_repl_offset"]) for fields in found]
 
@@ -141,9 +141,9 @@ class SourceWrites:
             list(self._pool.map(change, self._connections.values()))
 
     def allow(self, users: Mapping[str, Sequence[str]]) -> None:
-        """Give users back the commands that `read_users` had found; the last line of a user counts.
+        """Restore the command permissions that `read_users` found; a user's last line wins.
 
-        Users who are gone by now stay gone. The own one, which a return that was killed has left, goes, too.
+        Deleted users are not recreated. OWN_USER, which a killed `migrate back` may have left, is deleted.
         """
         if not users:
             return
@@ -164,7 +164,7 @@ class SourceWrites:
 
     @contextmanager
     def own_user(self, login: Login) -> Iterator[Login]:
-        """A user who may write while all others may not. Raises Unreachable when it cannot be deleted afterwards."""
+        """Create a temporary user that may write while the others may not. Raises Unreachable if it cannot be deleted."""
         if self.are_stopped:
             yield login
             return
@@ -190,7 +190,7 @@ class SourceWrites:
 
 
 def _may_write(server: SourceConnection, line: str) -> bool:
-    """Whether refusing writes would change a user. Tried with the own user, because servers write the same rules differently."""
+    """Whether removing write access would change a user. Tested on OWN_USER, because servers format equal rules differently."""
     _, name, *rules = line.split()
     if name == OWN_USER or "off" in rules:
         return False
@@ -221,7 +221,7 @@ def source_writes(
             with contextlib.suppress(Unreachable, Refused):  # `left_out` names it
                 connection = stack.enter_context(SourceConnection(replica, source.login))
                 fields = connection.info()
-                # Behind a forwarded port or NAT, the address that the source reports may lead to a stranger.
+                # Behind port forwarding or NAT, the reported address may lead to an unrelated server.
                 if fields.get("master_replid") in histories or (replica.run_id and fields.get("run_id") == replica.run_id):
                     connections[str(replica)] = connection
         writes = SourceWrites(connections, [str(server) for server in source.primaries], are_stopped, expected)

@@ -28,7 +28,7 @@ CERTIFICATE_FILE = "tls.pem"
 
 
 def trusted_certificates(kind: Kind) -> str:
-    """The file with which the nodes of a kind check others."""
+    """The path of the CA file for a kind of node."""
     return f"{CONFIG}/{kind}/{CA_FILE}"
 
 
@@ -76,7 +76,7 @@ def _sentinel_conf(plan: Plan, passwords: Mapping[str, str]) -> str:
 
 
 def _encryption(spec: Spec, kind: Kind) -> dict[str, str]:
-    """What all nodes of a kind need for TLS; the start script adds each one's certificate."""
+    """The TLS parameters shared by all nodes of a kind; the start script adds each node's certificate."""
     return {**tls_parameters(spec, kind), "tls-ca-cert-file": trusted_certificates(kind)} if spec.tls.is_on else {}
 
 

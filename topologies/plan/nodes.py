@@ -32,7 +32,7 @@ LABEL_PREFIX = "redis-topologies"
 CLIENT_IMAGE = "redis-topologies/client:1"
 """For everything that runs beside the nodes: backup agent, load, helpers."""
 MODULES_LABEL = f"{LABEL_PREFIX}.modules"
-"""On data nodes that load modules. Other modules make another label, and so a rolling replacement."""
+"""Label on data nodes that load modules. Changing the modules changes it, which triggers a rolling replacement."""
 TEMPORARY_REPLICA = f"{LABEL_PREFIX}.surge"
 """Label on temporary replicas, see `converge/temporary_replicas.py`."""
 PARAMETERS_LABEL = f"{LABEL_PREFIX}.parameters"
@@ -96,7 +96,7 @@ class PlannedNode:
 
     @property
     def published(self) -> dict[int, int]:
-        """The ports of the Docker host that lead to each port of the container, also to one that is closed at the moment."""
+        """Map container ports to published host ports, including a port that the server has disabled."""
         ports = {self.plain_port: self.plain_host_port, self.tls_port: self.tls_host_port}
         return {inside: outside for inside, outside in ports.items() if outside}
 
@@ -155,7 +155,7 @@ class Plan:
         return replace(self, nodes=nodes, surge=surge)
 
     def hosts_with_nodes(self, hosts: Iterable[str]) -> list[str]:
-        """Those of some Docker hosts that nodes run on. Others may be drained and switched off."""
+        """Those of `hosts` that have nodes. The others may be drained and switched off."""
         return [name for name in sorted(hosts) if self.on_host(name).nodes]
 
     @property
@@ -179,13 +179,13 @@ class Plan:
 
     @property
     def file_server_port(self) -> int:
-        """Where each of several Docker hosts gives the backup agent the files of its nodes; 0 without point-in-time recovery."""
+        """The host port of the file servers; 0 unless the stack has several hosts and point-in-time recovery."""
         needed = self.spec.backup.point_in_time and bool(self.spec.hosts)
         return addressing_of(self.spec, self.index).host_port(FILES_OCTET) if needed else 0
 
     @property
     def agent_port(self) -> int:
-        """Where the agent of a stack on several hosts publishes its metrics, on the engine of this environment; else 0."""
+        """The metrics port that a multi-host stack's agent publishes on the environment's engine; otherwise 0."""
         needed = self.spec.backup.needs_agent and bool(self.spec.hosts)
         return addressing_of(self.spec, self.index).host_port(AGENT_OCTET) if needed else 0
 
@@ -227,7 +227,7 @@ def written_places(places: Mapping[Place, str]) -> str:
 
 
 def read_places(text: str) -> dict[Place, str]:
-    """What `written_places` has written."""
+    """Parse the output of `written_places`."""
     found = (entry.replace("=", "-", 1).split("-", 2) for entry in text.split())
     return {(int(shard), int(member)): host for shard, member, host in found}
 
@@ -243,8 +243,8 @@ def make_plan(
 ) -> Plan:
     """Decide every node of `stack`. The spec must have passed `topologies.spec.checks.check`.
 
-    `labels` are further ones for all Docker objects, as temporary stacks have them. `places` are the hosts of the nodes, where a
-    new stack would have other ones.
+    `labels` are added to all Docker objects, for example of temporary stacks. `places` overrides the default placement of nodes
+    on hosts.
     """
     base = {
         **(labels or {}),

@@ -1,4 +1,4 @@
-"""The parameters that servers of a stack have, in the form in which they show them, so that live ones can be compared."""
+"""The declared server parameters, formatted as servers report them, so that they can be compared with live values."""
 
 from topologies.byte_sizes import MIB
 from topologies.plan.memory import PUBSUB_BUFFER, client_buffers, client_limits
@@ -15,8 +15,11 @@ RESERVED_FILES = 64
 SMALLEST_BACKLOG_BYTES = 16384
 """The server raises a smaller value to this one."""
 BACKLOG_WITHOUT_REPLICAS = MIB
-"""A backup reads as a replica does, after which a server keeps a backlog for an hour. That counts as memory: with a large one,
-servers that were nearly full refused writes, or evicted keys, after each backup."""
+"""Backlog limit for nodes without replicas.
+
+A backup connects as a replica, after which the server keeps a backlog for an hour. That counts against maxmemory, so a large one
+would make a nearly full server refuse writes or evict keys after each backup.
+"""
 DEFAULT_LONGEST_STRING = 512 * MIB
 
 
@@ -41,7 +44,7 @@ def data_node_parameters(spec: Spec) -> dict[str, str]:
         **client_limits(client_buffers(spec), memory.pubsub_buffer or PUBSUB_BUFFER, replication.replica_buffer),
     }
     if memory.maxmemory < DEFAULT_LONGEST_STRING:
-        # A single SETRANGE or SETBIT far behind the end of a string would make the kernel kill the server.
+        # Otherwise one SETRANGE or SETBIT with a huge offset could get the server OOM-killed.
         values["proto-max-bulk-len"] = str(max(MIB, memory.maxmemory))
     if spec.topology == "cluster":
         values |= {

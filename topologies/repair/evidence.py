@@ -1,4 +1,4 @@
-"""A closer look at a cluster than an observation: the keys of each primary, the journal of moves, and processes that hang."""
+"""Collects the evidence that a repair needs beyond an observation: key counts, the reshard journal and hung processes."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -39,7 +39,7 @@ class CloserLook:
 
 
 def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:
-    """Look once, and count keys; raises NotOurs when a stranger answers, Busy while the stack is closed for a restore."""
+    """Observe the cluster and count its keys. Raises NotOurs for a foreign server, Busy while closed for a restore."""
     slots = cluster_slots(look(fleet, access.inventory), access.inventory)
     refuse_strangers(slots.observation)
     slots.observation.require_open("a repair")
@@ -52,7 +52,7 @@ def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:
 def evidence_of(
     slots: ClusterSlots, keys: Mapping[str, Mapping[int, int]], journal: JournalState | None, hung: frozenset[str] = frozenset()
 ) -> Evidence:
-    """Join what was found out; `journal` is None when its slot is not served. Pure."""
+    """Combine the findings. `journal` is None if it could not be read. Pure."""
     noted = []
     for move in journal.half_moved if journal else ():
         try:
@@ -67,7 +67,7 @@ def evidence_of(
 
 
 def _hung(inventory: Inventory, observation: Observation) -> frozenset[str]:
-    """Nodes that hang, of those that the cluster has given up. Without the Docker engine they are just silent."""
+    """The hung nodes among those that the cluster has marked as failed. Empty if Docker is unreachable."""
     suspects = given_up(observation, inventory)
     if not suspects:
         return frozenset()

@@ -39,7 +39,7 @@ NOT_SERVED = ("cluster is down", "slot not served", "good replicas to write")
 """How servers refuse a write to a slot that nobody serves, or whose primary has just come back (topologies/node/confirm.sh).
 redis-py removes the code CLUSTERDOWN from the message."""
 REPLICA_MS = 50
-"""How long a write waits for a replica. Without one the move continues, as the data itself would be written too."""
+"""How long a journal write waits for a replica. On timeout the move continues, as ordinary writes would."""
 
 _HEAD = """#!lua flags=allow-oom
 local time = redis.call('TIME')
@@ -79,7 +79,7 @@ return 'left'
 
 @dataclass(frozen=True)
 class JournalEntry:
-    """What a move is: `placement` and `origin` give the primary of each slot in the plan, afterwards and before.
+    """The plan of a reshard. `placement` and `origin` map each of its slots to the new and the old primary.
 
     `settings` are parameters that were changed for the time of the move: node, parameter, and the value to restore.
     """
@@ -133,7 +133,6 @@ class JournalState:
 
 
 def timestamp() -> str:
-    """The present moment, for people."""
     return datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
 
 
@@ -152,7 +151,7 @@ class Journal:
         self.holder = f"{getpass.getuser()} on {socket.gethostname()} (process {os.getpid()})"
 
     def start_at(self, primaries: tuple[str, ...]) -> None:
-        """Look for the key at a primary that answers, for example after a failover; without any, where it was last."""
+        """Send the next journal command to the first of `primaries`, if any; for example after a failover."""
         self._at = next(iter(primaries), self._at)
 
     def read(self) -> JournalState:
@@ -162,7 +161,7 @@ class Journal:
         return _state(fields.get("journal", ""), fields.get("open", "[]"), fields.get("holder") if fields.get("token") else None)
 
     def delete(self) -> None:
-        """Delete the journal and its lock, whoever has it."""
+        """Delete the journal and its lock, even if another process holds it."""
         self._call("DEL", KEY)
 
     # The lock
@@ -186,7 +185,7 @@ class Journal:
             return state
 
     def wait_for_lock(self, report: Callable[[str], None]) -> JournalState:
-        """Take the lock, also that of a process which may have died: wait as long as its lease can last. Raises Busy."""
+        """Take the lock, waiting up to one lease in case its holder has died. Raises Busy."""
         wait = Wait("the lock for moving slots", LEASE_SECONDS + 1, POLL_SECONDS)
         reported = False
         while True:
@@ -206,19 +205,19 @@ class Journal:
             self._renewed = time.monotonic()
 
     def unlock(self, delete: bool) -> None:
-        """Give the lock back; with `delete` the journal is deleted too."""
+        """Release the lock; with `delete`, delete the journal too."""
         self._renewed = None
         with self._mutex:
             self._script(UNLOCK, "end" if delete else "keep")
 
-    # What is written; every method raises Busy when another process has the lock
+    # Writes; they raise Busy if another process holds the lock
 
     def write(self, entry: JournalEntry) -> None:
-        """Write what is going to be done, before anything is done."""
+        """Record the plan. Call it before moving any slot."""
         self._write("journal", entry.dump())
 
     def add_half_moved(self, move: Move) -> int:
-        """Note slots before they are opened; the number is for `remove_half_moved`."""
+        """Record slots before they are opened. Returns a handle for `remove_half_moved`."""
         with self._mutex:
             number = max(self._half_moved, default=-1) + 1
             self._half_moved[number] = move
@@ -232,12 +231,12 @@ class Journal:
             return tuple(self._half_moved.values())
 
     def remove_half_moved(self, number: int) -> None:
-        """These slots have moved. This is written with the next entry, because a slot that is noted for too long does no harm."""
+        """Mark slots as moved. This is persisted with the next change of the list, because a stale entry is harmless."""
         with self._mutex:
             self._half_moved.pop(number, None)
 
     def clear_half_moved(self) -> None:
-        """No slot is half moved."""
+        """Record that no slot is half moved."""
         with self._mutex:
             self._half_moved = {}
         self._write_half_moved()
@@ -301,9 +300,9 @@ class Journal:
 
 @contextmanager
 def no_moves(access: Access) -> Iterator[None]:
-    """Keep slots where they are while the data below them is replaced; raises Busy while somebody moves them.
+    """Hold the reshard lock while a cluster's data is replaced. Raises Busy if slots are being moved.
 
-    A cluster that does not serve the journal's slot cannot keep a lock, and nobody can move its slots either.
+    If the journal's slot is not served, this runs without the lock: no reshard can run then either.
     """
     if access.inventory.topology != "cluster":
         yield

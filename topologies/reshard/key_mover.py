@@ -36,7 +36,7 @@ from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, PROBE_TIMEOUTS, Time
 from topologies.stack.inventory import Access
 
 MOVERS_PER_SOURCE = 2
-"""Each has one group, which bounds the slots that are half moved when a process dies."""
+"""Each mover handles one group at a time, which bounds the slots left half moved when a process dies."""
 ANNOUNCED_BYTES = 1_000_000
 """A key larger than this is announced before it moves."""
 RETRIES = 5
@@ -44,7 +44,7 @@ RETRIES = 5
 
 @dataclass
 class Progress:
-    """How far a move is; `total` and `total_slots` as planned, the others done. Movers write it, the display reads it."""
+    """Progress of a reshard; `total` and `total_slots` are the planned amounts. Movers write it, the display reads it."""
 
     total_slots: int
     total: Size
@@ -126,7 +126,7 @@ class KeyMover:
             thread.join()
 
     def _calibrate(self, nodes: Collection[str]) -> None:
-        """Fit the throttles to how these nodes answer before the move."""
+        """Calibrate the throttles to the latency of these nodes before the move."""
         usual = usual_waits(self._access, nodes)
         self._waits.set_usual(slow_wait([wait for waits in usual.values() for wait in waits]))
         for name, waits in usual.items():
@@ -135,7 +135,7 @@ class KeyMover:
             self._receiving[name] = threading.Semaphore(self._limits.bursts_in_flight(round_trip))
 
     def _run(self, waiting: deque[Move], half_moved: bool) -> None:
-        """Move groups with connections of this thread's own; its failure stops all."""
+        """Move groups on this thread's own connections. A failure stops all threads."""
         patience = Timeouts(LARGE_KEY_TIMEOUTS.connect_seconds, max(LARGE_KEY_TIMEOUTS.command_seconds, self._node_timeout))
         links = {node.name: SlotLink(self._access, node, patience) for node in self._access.inventory.data_nodes}
         try:
@@ -189,7 +189,7 @@ class KeyMover:
         return batches
 
     def _check_large_keys(self, source: KeyLink, batches: Sequence[KeyBatch]) -> None:
-        """Announce keys that block their node for a while; raises Unreachable, so that the run looks again, for one that grew."""
+        """Announce keys that will block their node. Raises Unreachable to force a replan if one outgrew the node timeout."""
         for batch in batches:
             if batch.size_bytes < ANNOUNCED_BYTES:
                 continue
@@ -222,7 +222,7 @@ class KeyMover:
             )
 
     def _require_no_marks(self, links: Sequence[KeyLink], group: Move) -> None:
-        """Raise Unreachable, so that the run looks again, when somebody else has begun to move a slot of the group."""
+        """Raise Unreachable, which forces a replan, if another process has begun to move a slot of the group."""
         for link in links:
             answer: Any = link.ask("CLUSTER", "NODES")
             marks = [mark for node in cluster_nodes(answer.decode()) if "myself" in node.flags for mark in node.open_slots]
@@ -264,7 +264,7 @@ class KeyMover:
                     raise Unreachable(f"{source.node.name} could not move keys to {target.node.name}: {reply}")
 
     def _probe(self, target: KeyLink) -> None:
-        """Ask a target that a source could not reach before more is sent to it; raises Unreachable when it does not answer."""
+        """Check a target after an IOERR, before sending it more. Raises Unreachable if it does not answer."""
         link = KeyLink(self._access, target.node, timeouts=PROBE_TIMEOUTS)
         try:
             link.ensure_ours()

@@ -1,11 +1,10 @@
-"""How much a move may take from clients: how long a node works in one go, how much of its time, how many bytes per second.
+"""Limits a reshard's impact on clients: burst length, share of a node's time, and bytes per second.
 
-A source answers nobody during a burst of MIGRATE commands. Bursts are as long as the limit allows by an estimate, which is
-corrected by what bursts took. A node sends one burst at a time, and receives one at a time.
+A burst of MIGRATE commands blocks the source. Bursts are sized to the limit by an estimate, which measured durations correct. A
+node sends and receives one burst at a time, plus those in flight on a high-latency link.
 
-A PING to each end every few milliseconds measures what clients wait. While these waits are too long, because the machines are
-busy, sources pause between bursts. Too long is twice the limit, or twice the wait before the move if that is more, because
-pauses do not help against other load.
+A PING to each node every few milliseconds measures client latency. Sources pause between bursts while it exceeds both twice the
+limit and twice the latency before the move; pausing does not help against unrelated load.
 """
 
 import sys
@@ -21,17 +20,17 @@ from topologies.servers.key_connection import KeyLink
 from topologies.stack.inventory import Access
 
 EXCHANGE_SECONDS = 0.0002
-"""What an exchange with a node takes in this process."""
+"""This process's overhead per round trip."""
 PING_SECONDS = 0.01
 WINDOW = 64
-"""Number of waits that are judged together."""
+"""Number of latency samples in the sliding window."""
 JUDGED_PART = 0.9
-"""This part of the waits in a window has to be within the limit."""
+"""The quantile of a window that must be within the limit."""
 LEAST_SHARE = 0.4
 USUAL_PINGS = 10
 USUAL_PAUSE_SECONDS = 0.002
 SWITCH_SECONDS = 0.0005
-"""How long a thread of this process may keep others waiting. With Python's default of 5 ms, that would be measured."""
+"""Thread switch interval while measuring. Python's default of 5 ms would dominate the measured latency."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +44,7 @@ class Limits:
     bytes_per_second: float | None = None
 
     def bursts_in_flight(self, round_trip_seconds: float) -> int:
-        """One burst, and those that fit on the way to a distant node.
+        """How many bursts may be in flight: one, plus as many as fit in the round-trip time.
 
         A server sends replies only after all commands that have arrived, so a client would wait for every burst in its queue.
         """
@@ -53,7 +52,7 @@ class Limits:
 
 
 class SourceThrottle:
-    """Limits the bursts of one source; shared by all threads that move its keys. `turn` is held while it works for one."""
+    """Limits the bursts of one source, across threads. A thread holds `turn` while the source runs its request."""
 
     def __init__(self, limits: Limits, round_trip_seconds: float = 0.0) -> None:
         self.turn = threading.Semaphore(limits.bursts_in_flight(round_trip_seconds))
@@ -66,7 +65,7 @@ class SourceThrottle:
 
     @property
     def burst_seconds(self) -> float:
-        """How long a burst may be by its estimate."""
+        """The maximum estimated duration of the next burst."""
         return self._limits.stall_seconds / self._correction
 
     def pause(self, now: float) -> float:
@@ -75,7 +74,7 @@ class SourceThrottle:
             return max(0.0, self._next_start - now)
 
     def record(self, estimated_seconds: float, began: float, ended: float, moved_bytes: int, share: float) -> float:
-        """Note a burst; returns for how many seconds it blocked the source, which may have been busy with the one before.
+        """Record a burst, and return how long it blocked the source, excluding time queued behind the previous one.
 
         The next burst may begin when moving takes no more than `share` of the source's time, and sends no more bytes per second
         than allowed.
@@ -94,15 +93,16 @@ class SourceThrottle:
 
 
 def _correction_step(ratio: float) -> float:
-    """The factor for the estimate after a burst that took `ratio` times as long. It settles where two in three are within it.
+    """The factor to adjust the estimate by after a burst took `ratio` times as long as predicted.
 
-    One very late burst changes little: mostly the scheduler or the disk has delayed it, and smaller bursts would not help.
+    It converges where two of three bursts are within the estimate. An outlier changes little: it is usually due to the scheduler
+    or the disk, and smaller bursts would not help.
     """
     return 0.95 if ratio <= 1 else min(1.5, max(1.1, ratio / 2))
 
 
 class ClientWaits:
-    """What clients wait, and `share`: the part of its time that a source may therefore spend on moving."""
+    """Tracks client latency, and derives `share`, the fraction of its time that a source may spend moving keys."""
 
     def __init__(self, limits: Limits) -> None:
         self._limit = 2 * limits.stall_seconds
@@ -111,11 +111,11 @@ class ClientWaits:
         self.share = 1.0
 
     def set_usual(self, seconds: float) -> None:
-        """What a slow wait was before the move."""
+        """Raise the limit to at least twice `seconds`, the 90th-percentile latency before the move."""
         self._limit = max(self._limit, 2 * seconds)
 
     def record(self, seconds: float) -> None:
-        """Note a wait."""
+        """Record a latency sample, and periodically adjust `share`."""
         self._waits.append(seconds)
         self._new += 1
         if self._new < WINDOW // 4:
@@ -128,12 +128,12 @@ class ClientWaits:
 
 
 def slow_wait(waits: Collection[float]) -> float:
-    """The wait that nine of ten waits do not exceed."""
+    """The 90th percentile of `waits`; 0 if there are none."""
     return sorted(waits)[int(len(waits) * JUDGED_PART)] if waits else 0.0
 
 
 def usual_waits(access: Access, nodes: Collection[str]) -> dict[str, list[float]]:
-    """The seconds that some PINGs to each node take now. A node that does not answer has none; the mover will notice it."""
+    """Sample each node's PING latency in seconds. Unreachable nodes are skipped; the mover reports them."""
     waits: dict[str, list[float]] = {name: [] for name in nodes}
     with ExitStack() as stack:
         links = _open_links(access, nodes, stack)
@@ -152,7 +152,7 @@ def usual_waits(access: Access, nodes: Collection[str]) -> dict[str, list[float]
 
 
 def measure_waits(access: Access, nodes: Iterable[str], waits: ClientWaits, stop: threading.Event) -> None:
-    """Measure what clients of `nodes` wait until `stop` is set."""
+    """Sample the PING latency of `nodes` until `stop` is set."""
     switch_seconds = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_SECONDS)
     try:

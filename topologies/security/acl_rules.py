@@ -1,6 +1,7 @@
-"""What each user of a server may do, as Redis ACL rules.
+"""The ACL rules of each user.
 
-Everybody has a generated password; nobody can log in as `default`. The `users` of the spec come on top of those listed here.
+Every user has a generated password. `default` is disabled unless the spec sets `password_only_login`. The `users` of the spec are
+added to those listed here.
 """
 
 from collections.abc import Mapping
@@ -38,7 +39,7 @@ DATA_NODES: Mapping[str, str] = {
     # The list of the Sentinel documentation.
     "sentinel": "&* +multi +slaveof +ping +exec +subscribe +config|rewrite +role +publish +info "
     "+client|setname +client|kill +script|kill",
-    # Not CONFIG GET: it shows masterauth, and who can log in as `replication` can copy all data.
+    # No CONFIG GET: it reveals masterauth, and the `replication` login can copy all data.
     "monitor": f"+@connection -@dangerous +info +role +slowlog|get +slowlog|len +latency|latest +latency|history "
     f"+latency|histogram +memory|stats +dbsize +lastsave {ASK_CLUSTER}",
     "backup": f"~* +@read +@connection -@dangerous +info +role +scan +psync +sync +replconf +bgsave +lastsave "
@@ -71,5 +72,5 @@ def sentinel_rules(spec: Spec) -> dict[str, str]:
 
 
 def user_names(spec: Spec) -> tuple[str, ...]:
-    """Everybody who needs a password."""
+    """All users that need a password."""
     return tuple(data_node_rules(spec))

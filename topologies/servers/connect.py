@@ -22,12 +22,12 @@ _Connection: Any = Connection
 _SSLConnection: Any = SSLConnection
 """redis-py's connection classes carry no type hints."""
 
-# Options with which redis-py tells each server about itself, or does not. A client that neither logs in nor tells this takes
-# the session tickets of a TLS server for an unread answer.
+# Options that turn redis-py's CLIENT SETINFO on or off. A client that sends neither AUTH nor SETINFO mistakes a TLS server's
+# session tickets for an unread reply.
 if redis.VERSION >= (7, 2):
     from redis.driver_info import DriverInfo
 
-    # Made once: redis-py reads its own version from a file for it, and would do so for each node of a cluster.
+    # Created once: redis-py reads its version from a file for this, and would repeat that for each cluster node.
     _WITH_NAME: dict[str, Any] = {"driver_info": DriverInfo()}
     _WITHOUT_NAME: dict[str, Any] = {"driver_info": None}
 else:  # Celery's kombu allows only older versions
@@ -45,7 +45,7 @@ ANY_NAME = "*"
 
 @dataclass(frozen=True)
 class ForeignTls:
-    """What TLS needs beside the authority for a server that is no node of a stack.
+    """TLS settings, apart from the CA, for a server outside a stack.
 
     `certificate` is the client's, with its key, in PEM form. `name` is what the server's certificate must be valid for, when
     that is not its address; ANY_NAME accepts every certificate of the authority.
@@ -57,11 +57,11 @@ class ForeignTls:
 
 @functools.cache
 def foreign_encryption(ca: str, tls: ForeignTls) -> ssl.SSLContext:
-    """Raises ssl.SSLError when the certificates cannot be read."""
+    """Build the SSL context for a server outside a stack. Raises ssl.SSLError if the certificates cannot be read."""
     context = ssl.create_default_context(cadata=ca)
     context.check_hostname = tls.name != ANY_NAME
     if tls.certificate:
-        with tempfile.NamedTemporaryFile("w") as file:  # the ssl module reads keys only from files; nobody else can read this one
+        with tempfile.NamedTemporaryFile("w") as file:  # the ssl module reads keys only from files; this one has mode 0600
             file.write(tls.certificate)
             file.flush()
             context.load_cert_chain(file.name, password="")  # without a password, OpenSSL would prompt for one
@@ -70,7 +70,7 @@ def foreign_encryption(ca: str, tls: ForeignTls) -> ssl.SSLContext:
 
 @functools.cache
 def _encryption(ca: str, checks_dates: bool = False) -> ssl.SSLContext:
-    """Trusts these certificates alone, by default even after they have expired: `up` has to reach the servers to replace them."""
+    """An SSL context that trusts only `ca`. By default it accepts expired certificates, so that `up` can replace them."""
     context = ssl.create_default_context(cadata=ca)
     if not checks_dates:
         context.verify_flags |= ssl.VerifyFlags(NO_CHECK_TIME)
@@ -78,7 +78,7 @@ def _encryption(ca: str, checks_dates: bool = False) -> ssl.SSLContext:
 
 
 class _EncryptedConnection(_SSLConnection):  # type: ignore[misc]
-    """redis-py would read all certificates of this machine for each connection, which takes 0.02 s, and trust them, too."""
+    """A TLS connection with a cached context. redis-py would load and trust the system's CAs, at 0.02 s per connection."""
 
     def _wrap_socket_with_ssl(self, sock: socket.socket) -> ssl.SSLSocket:
         return _encryption(self.ca_data).wrap_socket(sock, server_hostname=self.host)
@@ -98,9 +98,9 @@ def _encrypted_connection(tls: ForeignTls | None) -> Any:
 
 
 def connect_as_application() -> None:
-    """From now on, every encrypted connection of this process refuses expired certificates, as those of applications do.
+    """Make all later TLS connections of this process reject expired certificates, as applications do.
 
-    For processes that play applications. Clients of a cluster or of Sentinel, too, then read the trusted certificates only once.
+    It is for processes that simulate applications. Cluster and Sentinel clients then use the cached SSL context too.
     """
 
     def wrap(connection: Any, sock: socket.socket) -> ssl.SSLSocket:
@@ -114,10 +114,9 @@ def connect_as_application() -> None:
 def client_options(
     username: str | None, password: str, timeouts: Timeouts = DEFAULT_TIMEOUTS, retries: int | None = None, ca: str = ""
 ) -> dict[str, Any]:
-    """The arguments with which every client of redis-py is made, also one of a cluster or of Sentinel.
+    """The common arguments of all redis-py clients, including cluster and Sentinel clients.
 
-    `retries` None leaves it to redis-py how often a command is repeated. With `ca`, certificates in PEM form, the connection is
-    encrypted, and the server must have a certificate that they have signed for its address.
+    `retries` None keeps redis-py's default. `ca` (PEM) turns TLS on, with verification of the server's certificate and address.
     """
     options = {
         "username": username,
@@ -139,7 +138,7 @@ def open_client(
     tls: ForeignTls | None = None,
     **options: Any,
 ) -> redis.Redis:
-    """A client of one server, which never repeats a command; `options` go to redis-py and win."""
+    """Create a client of one server, without retries. `options` go to redis-py and override the defaults."""
     host, port = address
     client = redis.Redis(host=host, port=port, **{**client_options(username, password, timeouts, 0, ca), **options})
     if ca:
@@ -162,7 +161,7 @@ def new_connection(
     ca: str = "",
     tls: ForeignTls | None = None,
 ) -> Any:
-    """A single connection of redis-py, which connects when it is told to; replies are text if `decode`, else bytes."""
+    """Create a single redis-py connection, not yet connected. Replies are text if `decode`, else bytes."""
     host, port = address
     options = client_options(username, password, timeouts, 0, ca)
     text = {"decode_responses": True, "encoding_errors": "replace"} if decode else {}
@@ -178,7 +177,7 @@ def open_socket(address: tuple[str, int], timeouts: Timeouts, ca: str = "") -> s
 
 
 def is_redis_at(address: tuple[str, int], seconds: float, ca: str = "") -> bool:
-    """Whether a Redis server answers there; a proxy or a stranger's network may accept connections to any address."""
+    """Whether a Redis server answers PING there. Connecting is not enough: a proxy may accept connections to any address."""
     try:
         with open_socket(address, Timeouts(seconds, seconds), ca) as opened:
             opened.sendall(b"PING\r\n")

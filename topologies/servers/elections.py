@@ -1,4 +1,4 @@
-"""How long an election in a cluster's shard gets in the way of the next one.
+"""Detects a recent election in a cluster's shard, which blocks the next one.
 
 For four node timeouts, a replica does not ask for votes again, even after CLUSTER FAILOVER. In the first half it counts the old
 votes and becomes a second primary with an outdated epoch. In the second half it does nothing, while its primary pauses writes.
@@ -19,7 +19,7 @@ def election_seconds(node_timeout_seconds: float) -> float:
 def has_recent_election(replica: Link, node_timeout_seconds: float) -> bool:
     """Whether a replica may still remember an election that it won.
 
-    Servers do not say when that was, but it was before they began to follow their primary.
+    Servers do not report the election's time, but it precedes their current replication link, whose age they do report.
     """
     if int(info_fields(text(replica.ask("CLUSTER", "INFO"))).get("cluster_stats_messages_auth-req_sent", 0)) == 0:
         return False

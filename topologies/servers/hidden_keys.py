@@ -15,7 +15,7 @@ return hidden
 
 
 def count_hidden_keys(link: KeyLink) -> dict[int, int]:
-    """By slot, for those that have any. Each slot is imported for the length of a transaction, which no client can see."""
+    """Count hidden keys by slot. Each slot is marked as importing within a transaction, so clients never see the mark."""
     if not worked(link.raw([("EVAL", HIDDEN, 0)])[0]):
         return {}
     nodes = cluster_nodes(worked(link.raw([("CLUSTER", "NODES")])[0]).decode())
@@ -32,6 +32,9 @@ def count_hidden_keys(link: KeyLink) -> dict[int, int]:
 
 
 def _count_while_importing(slot: int, source_id: str) -> tuple[RawCommand, ...]:
-    """The server refuses both marks for a slot of a running atomic migration, whose keys are not misplaced."""
+    """The commands that mark a slot as importing, count its keys and clear the mark.
+
+    The server refuses both SETSLOTs during an atomic migration of the slot, whose keys are not misplaced.
+    """
     mark = ("CLUSTER", "SETSLOT", slot)
     return (*mark, "IMPORTING", source_id), ("CLUSTER", "COUNTKEYSINSLOT", slot), (*mark, "STABLE")

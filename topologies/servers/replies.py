@@ -1,4 +1,4 @@
-"""What servers answer, as values: INFO, ROLE, CLUSTER NODES, CLUSTER SHARDS, CLUSTER INFO and Sentinel's lists.
+"""Parses server replies: INFO, ROLE, CLUSTER NODES, CLUSTER SHARDS, CLUSTER INFO and Sentinel's lists.
 
 Pure functions over RESP2 replies decoded to text. They accept redis 7.0 to 8.x and valkey 8.1 to 9.x, and ignore what they
 do not know. Redis's own words end here: `master` becomes primary, `slave` becomes replica.
@@ -31,7 +31,7 @@ class UnexpectedReply(ToolkitError):
 
 @dataclass(frozen=True)
 class OpenSlot:
-    """A slot whose move was begun and not ended: `state` seen from the node that reports it, `other` a cluster node id."""
+    """A slot in mid-migration. `state` is from the reporting node's view; `other` is the peer's node id."""
 
     slot: int
     state: Literal["migrating", "importing"]
@@ -67,7 +67,7 @@ class ClusterNode:
 
     @property
     def is_failed(self) -> bool:
-        """By agreement of the primaries, not only in the eyes of the node that was asked."""
+        """Whether the primaries agree that it has failed (FAIL), as opposed to one node's suspicion (PFAIL)."""
         return "fail" in self.flags
 
 
@@ -103,11 +103,11 @@ class ConnectedReplica:
 
 @dataclass(frozen=True)
 class Replication:
-    """A data node's place in replication, as the server itself reports it. `offset` is its own position in bytes.
+    """A data node's replication state, as it reports it. `offset` is its own position in bytes.
 
-    A primary that was promoted tells with which history and at which offset that was: `promoted_from`, `promoted_at`.
-    A replica `has_never_synced` when it has had no link to a primary since its start; only INFO tells that.
-    The same holds for `is_standby` and the lag behind the other site, None while unknown (topologies/node/standby.sh).
+    `promoted_from` and `promoted_at` are the replication id and offset at a primary's promotion. `has_never_synced`: a replica
+    has had no link since its start. That, `is_standby` and `standby_lag_seconds` (None while unknown; see
+    topologies/node/standby.sh) come only from INFO, not from ROLE.
     """
 
     role: DataRole
@@ -127,7 +127,7 @@ class Replication:
 
 @dataclass(frozen=True)
 class Persistence:
-    """Whether a node's data is safe on its disk."""
+    """The persistence section of INFO."""
 
     loading: bool
     aof_enabled: bool
@@ -227,7 +227,7 @@ def expiring_keys(fields: Mapping[str, str]) -> int:
 
 
 def _by_database(fields: Mapping[str, str], name: str) -> dict[int, int]:
-    """A figure about each database that has keys."""
+    """One keyspace counter (`keys`, `expires`) for each database that has keys."""
     databases = {int(name[2:]): value for name, value in fields.items() if name.startswith("db") and name[2:].isdigit()}
     return {number: int(_comma_fields(value).get(name, "0")) for number, value in sorted(databases.items())}
 
@@ -291,9 +291,9 @@ def _comma_fields(value: str) -> dict[str, str]:
 
 
 STANDBY_PREFIX = "standby."
-"""Nodes of a standby announce such a name in place of an address. Sentinels resolve no names, and so never learn of them."""
+"""Standby nodes announce a name with this prefix instead of an address. Sentinels resolve no names, so they ignore them."""
 NEVER_SYNCHRONISED = 1
-"""Offset that a replica reports which has never copied the data of a primary (Redis 7 and 8, Valkey 9)."""
+"""The offset of a replica that has never synced (Redis 7 and 8, Valkey 9)."""
 
 
 def _replication(fields: dict[str, str]) -> Replication:
@@ -367,7 +367,7 @@ def _cluster_node(line: str) -> ClusterNode:
 
 @lru_cache(maxsize=1024)
 def _read_node(*fields: str) -> ClusterNode:
-    """What the nodes of a cluster say about one of them is mostly the same."""
+    """Parse the fields of one CLUSTER NODES line. Cached, because most nodes report the same line for a peer."""
     endpoint, hostname, *_ = f"{fields[1]},".split(",")
     address, _, port = endpoint.partition("@")[0].rpartition(":")
     plain = [s for s in fields[6:] if not s.startswith("[")]
@@ -402,7 +402,7 @@ def _open_slot(word: str) -> OpenSlot:
 
 
 def cluster_shards(reply: Reply) -> tuple[Shard, ...]:
-    """Read CLUSTER SHARDS: what cluster clients are told."""
+    """Parse CLUSTER SHARDS, the topology that cluster clients see."""
     return tuple(_shard(pairs(entry)) for entry in items(reply))
 
 
@@ -475,5 +475,5 @@ def uncovered(parts: Iterable[Slots]) -> Slots:
 
 
 def format_slots(slots: Slots) -> str:
-    """Ranges for people: ((0, 5460), (7, 7)) -> '0-5460, 7'."""
+    """Format ranges: ((0, 5460), (7, 7)) -> '0-5460, 7'."""
     return ", ".join(str(first) if first == last else f"{first}-{last}" for first, last in slots) or "none"

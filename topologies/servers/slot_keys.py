@@ -1,7 +1,7 @@
-"""The keys of slots, in every database of a server.
+"""Counts and lists keys by slot, across all databases of a server.
 
-CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT answer for the selected database only, and a cluster of Valkey 9 can have several.
-Whatever counts, moves or deletes keys by slot asks here, so that no database is forgotten.
+CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT cover only the selected database, and a Valkey 9 cluster can have several. All code that
+counts, moves or deletes keys by slot must use this module, so that no database is missed.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -14,16 +14,16 @@ from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.replies import databases_with_keys, info_fields, ranges_of
 
 COUNTED_SLOTS = 1024
-"""Slots counted by one script; the server answers nobody else meanwhile, about a millisecond."""
+"""Slots counted per script call, which blocks the server for about a millisecond."""
 ESTIMATED_SLOTS = 256
 SAMPLES = 3
 LISTED_KEYS = 400
 """Keys listed by one script."""
 SEARCHED_KEYS = 2000
-"""Most keys of a slot that one script looks at. A slot with more is searched with SCAN."""
+"""Maximum keys of a slot that one script call examines. A slot with more is searched with SCAN."""
 BATCH_KEYS = 200
 BATCH_BYTES = 128_000
-"""Most that one batch holds, unless a single key is larger."""
+"""Maximum size of a batch, unless a single key is larger."""
 
 DATABASES = """
 local databases = {}
@@ -145,12 +145,12 @@ for _, key in ipairs(step[2]) do
 end
 return {{step[1], found}}
 """
-"""Keys of slots that the server does not own are refused, and passed over."""
+"""Skips keys in slots that the server does not own: MEMORY USAGE fails for them."""
 
 
 @dataclass(frozen=True)
 class Size:
-    """What one slot, or several, hold. `bytes` is an estimate in memory."""
+    """The key count and estimated memory of one or more slots."""
 
     keys: int = 0
     bytes: int = 0
@@ -171,7 +171,7 @@ class KeyBatch:
 
 @dataclass(frozen=True)
 class LargeKey:
-    """A single key with its type, as the TYPE command names it, and what it takes in memory."""
+    """A key with its TYPE and memory usage."""
 
     node: str
     slot: int
@@ -237,7 +237,7 @@ def large_keys_of(link: KeyLink, slots: Sequence[int], from_bytes: int) -> list[
 
 
 def _scan_large_keys(link: KeyLink, slots: Collection[int], from_bytes: int) -> list[LargeKey]:
-    """The same from all keys of the server: a slot has no cursor, and listing a large one at once would block clients."""
+    """Find large keys with SCAN: GETKEYSINSLOT has no cursor, and listing a large slot at once would block clients."""
     large: dict[tuple[int, bytes], LargeKey] = {}  # SCAN may return a key twice
     for database in used_databases(link):
         cursor: Any = b"0"

@@ -1,4 +1,4 @@
-"""Whether a stack's backups are as promised, from what its agent and jobs noted. Pure."""
+"""Judges a stack's backups against its objectives, from the status that its agent and jobs recorded. Pure."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ from topologies.spec.fields.backup import BackupSettings
 
 @dataclass(frozen=True)
 class BackupHealth:
-    """`problems` turn `status` red; `hints` only remind; `summary` says what is known."""
+    """The health of a stack's backups. `problems` turn `status` red; `hints` do not."""
 
     summary: str
     problems: tuple[str, ...] = ()
@@ -24,9 +24,9 @@ def judge(
     settings: BackupSettings, status: Mapping[str, Any], agent: Mapping[str, Any], archive: Mapping[str, Any], now: datetime,
     stack: str, zone: tzinfo | None = None,
 ) -> BackupHealth:  # fmt: skip
-    """`status` is what jobs noted, `agent` what the agent is about to do, `archive` how far it is.
+    """Judge backup health from the jobs' `status`, the `agent`'s schedule and the `archive`'s progress.
 
-    `zone` is that of the schedules; containers know only the one that came with their request.
+    `zone` is the time zone of the schedules. Containers know only the zone that came with their request.
     """
     problems, hints = [], []
     success, failure = status.get("last_success"), status.get("last_failure")
@@ -64,7 +64,7 @@ def judge(
 
 
 def _failing_steps(agent: Mapping[str, Any]) -> Iterator[str]:
-    """Steps after a backup that the agent repeats. A failed backup itself stands among the notes of the jobs."""
+    """Describe the verify and prune steps that the agent is retrying. Failed backups are in the job status instead."""
     tasks = AgentState.of_data(agent).tasks
     steps: dict[Step, str] = {"verify": "the newest backup could not be verified", "prune": "old backups could not be removed"}
     for step, what in steps.items():
@@ -75,7 +75,7 @@ def _failing_steps(agent: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _archived(settings: BackupSettings, archive: Mapping[str, Any], now: datetime) -> tuple[str, list[str]]:
-    """How far the archive is, and what is wrong with it."""
+    """Return a summary of the archive's progress, and its problems."""
     problems = [f"archive: {problem}" for problem in archive.get("problems", ())]
     until = archive.get("current_until", 0.0)
     if not until:
@@ -90,9 +90,9 @@ def _archived(settings: BackupSettings, archive: Mapping[str, Any], now: datetim
 def _rehearsal(
     settings: BackupSettings, rehearsed: Mapping[str, Any] | None, since: datetime | None, now: datetime, zone: tzinfo
 ) -> tuple[list[str], list[str]]:  # fmt: skip
-    """When the next rehearsal is due, and why it should have been before. One that failed is a problem of its own.
+    """Return the summary lines for the next rehearsal, and the reasons why it is overdue.
 
-    The time for the first one counts from the first start of the agent.
+    The first deadline counts from the agent's first start. Failed rehearsals are reported separately.
     """
     latest = rehearsed["at"] if rehearsed else since.timestamp() if since else None
     last = f"the last rehearsal is {age(now, rehearsed['at'])} old" if rehearsed else "no backup was ever rehearsed"
@@ -110,7 +110,7 @@ def _rehearsal(
 
 
 def age(now: datetime, moment: float) -> str:
-    """Time since a moment for people: '45 s', '3 h'."""
+    """Format the time since `moment`: '45 s', '3 h'."""
     seconds = max(0.0, now.astimezone(UTC).timestamp() - moment)
     for unit, size in (("d", 86400), ("h", 3600), ("min", 60)):
         if seconds >= 2 * size:

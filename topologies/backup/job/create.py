@@ -73,8 +73,10 @@ def create_with_retry(
     access: Access, settings: BackupSettings, repository: Repository, new_id: Callable[[], str], report: Report, watch: Watch,
     judge: Judge,
 ) -> Manifest:  # fmt: skip
-    """As `create`, and once more when a source stopped in the middle. A server that dies or is promoted closes the connection
-    of its reader. The interrupted backup stays in the catalogue as failed."""
+    """Run `create`, and retry once if a snapshot stream breaks.
+
+    That happens when the source dies or is promoted. The interrupted backup stays in the catalogue as failed.
+    """
     try:
         return create(access, settings, repository, new_id(), report, watch, judge)
     except StreamBroken as error:
@@ -96,8 +98,7 @@ def _await_sources(access: Access, settings: BackupSettings) -> None:
 
 
 def _slots_stayed(fleet: Fleet, inventory: Inventory, before: tuple[Slots, ...]) -> bool:
-    """Whether the same ranges of slots are still served together, by whichever node. While a node is silent, a failover may
-    be under way, so this waits for its end."""
+    """Whether slots are still grouped into the same shards. Waits out a possible failover while a node is unreachable."""
     wait = Wait("the end of a failover", FAILOVER_SECONDS, POLL_SECONDS)
     while slots_served(nodes := ask_nodes(fleet, inventory)) != before:
         silent = [name for name, answer in nodes.items() if isinstance(answer, ToolkitError)]

@@ -1,4 +1,4 @@
-"""What a backup job or the agent works with: its stack, the repository and the backups in it."""
+"""The context of a backup job or the agent: its stack, the repository and the backups in it."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -21,7 +21,7 @@ from topologies.stack.inventory import Access, Credentials
 
 
 class JobContext:
-    """`report` and `watch` reach the caller."""
+    """Access to one stack's backups. `report` and `watch` send progress to the caller."""
 
     def __init__(self, setup: JobSetup, home: BackupHome, report: Report, watch: Watch = lambda _: None) -> None:
         self.setup, self.home, self.report, self.watch = setup, home, report, watch
@@ -63,8 +63,7 @@ class JobContext:
             )
 
     def require_repository(self) -> None:
-        """Raises Unreachable without a password, and when a remote repository does not answer, for which restic itself would
-        try for 15 minutes."""
+        """Raise Unreachable if there is no password or a remote repository is down. restic would retry for 15 minutes."""
         self.require_password()
         if self.settings.is_remote:
             self.repository.exists()
@@ -81,7 +80,7 @@ class JobContext:
         return manifest is not None and not manifest.keys
 
     def own_entries(self, known: list[BackupEntry] | None = None) -> list[BackupEntry]:
-        """The backups of this very stack, without those of others of its name that use the repository too.
+        """This stack's backups, without those of same-named stacks that share the repository.
 
         Earlier releases noted no owner. Their backups are this stack's own, unless its key came from another machine.
         """
@@ -120,8 +119,10 @@ class JobContext:
             return None
 
     def manifest(self, entry: BackupEntry, uncached: Repository | None = None) -> Manifest | None:
-        """The manifest of a backup, with its digest if there is one; None without a manifest. It is read from `uncached` if
-        given, else perhaps from the cache. Raises CheckFailed when it is damaged."""
+        """Read a backup's manifest, with its digest if it has one; None if there is no manifest.
+
+        Pass `uncached` to bypass the cache. Raises CheckFailed if the manifest is damaged.
+        """
         if entry.manifest is None:
             return None
         read = uncached.read_text if uncached else self._text
@@ -131,8 +132,7 @@ class JobContext:
         return found.model_copy(update={"digest": json.loads(digest.result())}) if digest else found
 
     def damage(self, entry: BackupEntry) -> str:
-        """Why a complete backup is not usable: its manifest is unreadable, snapshots are missing, or its last verification
-        failed. Empty when nothing is wrong."""
+        """Why a complete backup is unusable (unreadable manifest, missing snapshots, failed verification); empty if it is not."""
         if not entry.is_restorable:
             return ""
         try:
@@ -151,7 +151,7 @@ class JobContext:
         return cached.read_text()
 
     def found(self, name: str, to_restore: bool = False) -> Manifest:
-        """The manifest of a restorable backup; raises CheckFailed when snapshots are missing, and `to_restore` for any damage."""
+        """Read a restorable backup's manifest. Raises CheckFailed for missing snapshots, or with `to_restore` for any damage."""
         entry = self.find(name)
         if to_restore and (damage := self.damage(entry)):
             raise CheckFailed(f"backup {entry.id} is damaged: {damage}. Nothing was touched; choose another one with --from")
@@ -165,7 +165,7 @@ class JobContext:
 def require_new(known: str | None, settings: BackupSettings, stack: str) -> None:
     """Raises Unreachable when a repository is missing where this stack has used one before (`known`).
 
-    Its disk may not be mounted. A new one would take backups that nobody finds, and hide that the others are gone.
+    Its disk may not be mounted. A new repository would put backups in the wrong place, and hide that the old ones are gone.
     """
     if settings.repository != VOLUME and settings.repository == known:
         raise Unreachable(

@@ -19,8 +19,7 @@ ANSWER_SECONDS = 5.0
 
 @dataclass(frozen=True)
 class NodeReport:
-    """What a node says about itself. `silent_seconds`: since a replica heard from its primary. `has_open_slots`: some are
-    moving."""
+    """A node's state. `silent_seconds`: since a replica last heard from its primary. `has_open_slots`: slots are moving."""
 
     info: ServerInfo
     slots: Slots
@@ -53,7 +52,7 @@ class SnapshotSource:
 
 
 def ask_nodes(fleet: Fleet, inventory: Inventory) -> dict[str, NodeReport | ToolkitError]:
-    """Ask every data node about itself, as the user `backup`, who may do that."""
+    """Query every data node, using only commands that the `backup` user may run."""
 
     def ask(link: Link) -> NodeReport:
         commands: list[list[str]] = [["INFO"]]
@@ -113,8 +112,7 @@ def slots_served(reports: NodeReports) -> tuple[Slots, ...]:
 
 
 def _refuse_unreadable_shard(inventory: Inventory, readable: set[int], reports: NodeReports) -> None:
-    """Raise Unreachable for a shard of which a node is silent. One whose nodes all answer has no slots, so it has no data
-    either."""
+    """Raise Unreachable if a shard outside `readable` has an unreachable node. Otherwise it has no slots, and so no data."""
     for shard in (shard for shard in inventory.shards if shard not in readable):
         members = [node.name for node in inventory.data_nodes if node.shard == shard]
         for name in members:
@@ -150,7 +148,7 @@ def _source(
 
 
 def _standby_source(known: Mapping[str, NodeReport], inventory: Inventory, max_lag_seconds: int) -> SnapshotSource:
-    """Raises CheckFailed when all nodes lag: the backup would be older than its date."""
+    """Choose a standby node within the lag limit. Raises CheckFailed if all lag: the backup would be older than its date."""
     for name, report in known.items():
         lag = report.link.standby_lag_seconds
         if report.link.link_up and lag is not None and lag <= max_lag_seconds:

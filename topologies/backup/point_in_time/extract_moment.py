@@ -1,4 +1,4 @@
-"""Brings the append-only files of one second out of the archive, for scratch servers."""
+"""Extracts the append-only files for a point in time from the archive, for scratch servers."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -22,7 +22,7 @@ from topologies.progress import Report
 
 
 def archived(backups: StackBackups) -> dict[str, list[NodeArchive]]:
-    """Everything that the repository has of the nodes of stacks with this name, by owner id; first that of this very stack."""
+    """The node archives of all stacks with this name, by owner id, this stack's first."""
     found = run_job(backups, ListArchives())
     return dict(sorted(found.items(), key=lambda one: one[0] != backups.owner))
 

@@ -34,8 +34,10 @@ class Base:
 
 @dataclass(frozen=True)
 class Increment:
-    """An increment with the first and last annotation in it. `leads`: it begins with one. `clock_back`: seconds that occur twice,
-    because the clock was set back while it was written."""
+    """An incremental AOF with its first and last timestamp annotation.
+
+    `leads`: it begins with an annotation. `clock_back`: the seconds that occur twice because the clock was set back.
+    """
 
     name: str
     sequence: int
@@ -44,9 +46,9 @@ class Increment:
     leads: bool
     clock_back: tuple[int, int] | None = None
     whole_bytes: int = 0
-    """Up to the end of the last whole command."""
+    """Size up to the end of the last complete command."""
     damaged: bool = False
-    """What follows that is no command."""
+    """The data after `whole_bytes` is corrupt."""
 
 
 @dataclass(frozen=True)
@@ -61,7 +63,7 @@ class RoleRecord:
 
 @dataclass(frozen=True)
 class NodeArchive:
-    """The archive of one node. `looks` are its roles in order of time; nothing is missing until `covered`."""
+    """The archive of one node. `looks` is its role history; the archive is complete up to `covered`."""
 
     node: str
     shard: int
@@ -73,10 +75,9 @@ class NodeArchive:
     folder: str = ""
     """The folder of its files in the archive."""
     databases: int = DEFAULT_DATABASES
-    """How many the server had. One with fewer would load commands for the others into the wrong database."""
+    """The server's database count. A server with fewer would load commands into the wrong database."""
 
     def role_at(self, moment: float) -> RoleRecord | None:
-        """What it was at a moment."""
         return next((look for look in reversed(self.looks) if look.at <= moment), None)
 
 
@@ -92,7 +93,7 @@ class NodeRestorePlan:
     folder: str = ""
     databases: int = DEFAULT_DATABASES
     slots: Slots = ()
-    """What it served then, in a cluster."""
+    """The slots that the node served at that time, in a cluster."""
 
 
 @dataclass(frozen=True)
@@ -105,7 +106,7 @@ class StackRestorePlan:
 
 
 def write_manifest(plan: NodeRestorePlan) -> str:
-    """A manifest of the files of a plan."""
+    """Render the AOF manifest for a plan's files."""
     lines = [f"file {plan.base.name} seq {plan.base.sequence} type b"]
     lines += [f"file {one.name} seq {one.sequence} type i" for one in plan.increments]
     return "".join(f"{line}\n" for line in lines)
@@ -124,7 +125,7 @@ def chain(archive: NodeArchive, base: Base) -> tuple[Increment, ...]:
 
 
 def reach(archive: NodeArchive, base: Base) -> float:
-    """The end of what a base and its increments lead to: seconds that are over by then are complete."""
+    """The time up to which a base and its increments are complete."""
     following = chain(archive, base)
     if not following:
         return base.made
@@ -135,7 +136,7 @@ def reach(archive: NodeArchive, base: Base) -> float:
 
 
 def file_ranges(archive: NodeArchive) -> tuple[tuple[int, int], ...]:
-    """Seconds that the files of a node lead to, whatever it was then; first and last of each stretch."""
+    """The inclusive ranges of seconds that a node's files cover, regardless of its role."""
     return _joined((base.made, int(reach(archive, base)) - 1) for base in archive.bases)
 
 
@@ -154,7 +155,7 @@ class _Serving:
 
 
 def _serving(archive: NodeArchive) -> Iterator[_Serving]:
-    # After a clock was set back, a later note has an earlier time: what was noted before counts until then only.
+    # If the clock was set back, a later record has an earlier time, and cuts the preceding records short.
     ends = list(accumulate([archive.covered, *(look.at for look in reversed(archive.looks[1:]))], min))
     for look, end in zip(archive.looks, reversed(ends), strict=False):
         if look.primary and not look.moving:
@@ -165,8 +166,7 @@ def _serving(archive: NodeArchive) -> Iterator[_Serving]:
 
 
 def restorable(archives: Iterable[NodeArchive]) -> tuple[tuple[int, int], ...]:
-    """Seconds that can be restored of all data together: of a cluster, those in which every slot was served by somebody whose
-    files lead there, however many shards there were."""
+    """The ranges of seconds to which the whole stack can be restored. In a cluster, every slot must be covered."""
     stretches = [one for archive in archives for one in _serving(archive)]
     marks = sorted({one.low for one in stretches} | {one.high + 1 for one in stretches})
     return _joined((low, end - 1) for low, end in pairwise(marks) if _is_whole([one for one in stretches if _holds(one, low)]))
@@ -182,8 +182,11 @@ def _is_whole(serving: Sequence[_Serving]) -> bool:
 
 
 def choose_archive(known: Mapping[str, Sequence[NodeArchive]], own: str, moment: int) -> str:
-    """The owner id of the archive to restore a moment from: the stack's own, and for a moment before that begins the only other
-    one that has it, as after the loss of a machine. Raises InvalidInput when several others have it."""
+    """Choose the archive to restore a moment from, and return its owner id.
+
+    The stack's own archive is preferred. For a moment before its start, as after the loss of a machine, another archive that has
+    the moment is used. Raises InvalidInput if several do.
+    """
     possible = restorable(known.get(own, ()))
     if possible and moment >= possible[0][0]:
         return own  # even if it refuses this second: another machine's data would be other data
@@ -199,7 +202,7 @@ def choose_archive(known: Mapping[str, Sequence[NodeArchive]], own: str, moment:
 
 
 def other_archive_warnings(known: Mapping[str, Sequence[NodeArchive]], own: str) -> list[str]:
-    """A stack that replaces a lost machine archives its empty nodes from its first second. The data is in the other archive."""
+    """Warn about same-named stacks' archives: a lost machine's replacement archives empty nodes, so the data may be there."""
     return [
         f"warning: this second comes from this stack's own archive. Another stack of this name has archived until "
         f"{format_second(periods[-1][1])}; for its data, use `archive restore --at {periods[-1][1]} --owner {owner or repr('')}`"
@@ -213,7 +216,7 @@ def _has(possible: Iterable[tuple[int, int]], moment: int) -> bool:
 
 
 def plan_stack(archives: Sequence[NodeArchive], moment: int) -> StackRestorePlan:
-    """One plan for each node that served anything then; raises OutsideArchive with what can be had instead."""
+    """Plan the restore of each node that served writes at `moment`. Raises OutsideArchive, naming the nearest alternatives."""
     if not archives:
         raise OutsideArchive("nothing is archived; set backup.point_in_time to true")
     possible = restorable(archives)
@@ -230,8 +233,10 @@ def plan_stack(archives: Sequence[NodeArchive], moment: int) -> StackRestorePlan
 
 
 def _in_charge(archives: Iterable[NodeArchive], moment: int) -> list[tuple[NodeArchive, Slots]]:
-    """The nodes that served writes then, with their slots. When two of them claimed the same slots, the one that was promoted
-    later counts. Raises OutsideArchive when slots remain without a node."""
+    """The nodes that served writes at `moment`, with their slots.
+
+    If two claimed the same slots, the one promoted later wins. Raises OutsideArchive if that leaves slots uncovered.
+    """
     serving = [(one, stretch.slots) for one in archives for stretch in _serving(one) if _holds(stretch, moment)]
     chosen: list[tuple[NodeArchive, Slots]] = []
     for one, slots in sorted(serving, key=lambda found: _since(found[0], moment), reverse=True):
@@ -245,12 +250,12 @@ def _in_charge(archives: Iterable[NodeArchive], moment: int) -> list[tuple[NodeA
 
 
 def _meet(one: Slots, other: Slots) -> bool:
-    """Whether both are in charge of the same; outside a cluster there is but one thing to be in charge of."""
+    """Whether two sets of slots overlap. Outside a cluster they are empty, which counts as overlapping."""
     return not (one and other) or any(low <= last and first <= high for low, high in one for first, last in other)
 
 
 def plan_node(archive: NodeArchive, moment: int) -> NodeRestorePlan:
-    """The newest base before a moment and what follows it up to there; raises OutsideArchive."""
+    """Choose the newest base before a moment, and the increments up to it. Raises OutsideArchive."""
     fitting = [base for base in archive.bases if base.made <= moment < int(reach(archive, base))]
     if not fitting:
         raise OutsideArchive(_refusal(moment, file_ranges(archive), [archive]))
@@ -258,7 +263,7 @@ def plan_node(archive: NodeArchive, moment: int) -> NodeRestorePlan:
     taken: list[Increment] = []
     clock = base.made
     for one in chain(archive, base):
-        # What stands before its first annotation was written in the second of the last one before it.
+        # Commands before a file's first annotation belong to the second of the previous annotation.
         start = one.first if one.leads and one.first is not None else clock
         if taken and start > moment:
             break
@@ -296,15 +301,15 @@ def _refusal(moment: int, possible: Sequence[tuple[int, int]], archives: Sequenc
 
 
 def format_second(second: int) -> str:
-    """A second for programs and for people."""
+    """Format a time as Unix seconds followed by ISO 8601."""
     try:
         return f"{second} ({datetime.fromtimestamp(second, UTC):%Y-%m-%dT%H:%M:%SZ})"
-    except (ValueError, OverflowError, OSError):  # in no calendar
+    except (ValueError, OverflowError, OSError):  # outside datetime's range
         return str(second)
 
 
 def _joined(stretches: Iterable[tuple[int, int]]) -> tuple[tuple[int, int], ...]:
-    """Stretches in order, those that touch joined."""
+    """Sort ranges, and merge those that overlap or touch."""
     join_adjacent: list[tuple[int, int]] = []
     for low, high in sorted((low, high) for low, high in stretches if low <= high):
         if join_adjacent and low <= join_adjacent[-1][1] + 1:

@@ -23,13 +23,12 @@ def tags_of(stack: str, backup_id: str, kind: str, **more: str) -> dict[str, str
 
 @dataclass(frozen=True)
 class BackupEntry:
-    """One backup. `state` is complete, failed, or unfinished: without a manifest, because its run was interrupted or still
-    goes on.
+    """One backup in the catalogue.
 
-    `verified` and `rehearsed` are the times of the last attempt if it passed, `refuted` is the time of the last verification
-    if it failed. `manifest`, `digest` and `snapshots` are ids of entries. `owner` is the owner id of the stack; earlier
-    releases stored none. `is_suspect`: it is far smaller than the one before, and nobody has accepted that; None without
-    a verdict (`suspect_backups.py`).
+    `state` is complete, failed, or unfinished (no manifest: interrupted or still running). `verified` and `rehearsed` are the
+    times of the last attempt if it passed; `refuted` is the time of the last verification if it failed. `manifest`, `digest` and
+    `snapshots` are entry ids. `owner` is the stack's owner id; earlier releases stored none. `is_suspect`: it is far smaller than
+    the last trusted backup and has not been accepted; None without a verdict (`suspect_backups.py`).
     """
 
     id: str
@@ -103,7 +102,7 @@ def made_by(owners: Collection[str], known: Iterable[BackupEntry]) -> list[Backu
 
 
 def find(known: Iterable[BackupEntry], name: str) -> BackupEntry:
-    """The backup called `name`, or the only one whose name begins so, or the `latest`. Raises InvalidInput or CheckFailed."""
+    """Find a backup by its name, a unique prefix, or `latest`. Raises InvalidInput or CheckFailed."""
     every = list(known)
     good = [entry for entry in every if entry.is_restorable]
     listed = ", ".join(entry.id for entry in good[-5:]) or "none yet"

@@ -1,6 +1,6 @@
 """Gives the files of a local repository to the owner of its folder, who can then read and copy them.
 
-restic runs as root, because nobody else may read the repository's password, and it creates files that only it can read.
+restic runs as root, the only user who may read the repository password, and creates files that only root can read.
 """
 
 import os
@@ -10,15 +10,15 @@ from pathlib import Path
 from topologies.spec.fields.backup import ARCHIVE_FOLDER
 
 LAYOUT = frozenset({"config", "data", "index", "keys", "locks", "snapshots", ARCHIVE_FOLDER})
-"""What belongs to the repository. Anything else in the folder is left alone."""
+"""The repository's top-level entries. Anything else in the folder is left alone."""
 
 
 def give_to_owner(folder: Path) -> None:
-    """Hand over everything that this user has written, including the files of killed jobs. Raises OSError."""
+    """Chown the current user's repository files, including those of killed jobs, to the folder's owner. Raises OSError."""
     owner, writer = folder.stat(), os.geteuid()
     if owner.st_uid == writer:
         return
-    # By descriptor, and never through a link: the owner can change the folder meanwhile.
+    # Use descriptors and never follow symlinks: the owner can change the folder concurrently.
     for parent, folders, files, descriptor in os.fwalk(folder):
         if Path(parent) == folder:
             folders[:], files[:] = LAYOUT.intersection(folders), LAYOUT.intersection(files)

@@ -78,7 +78,7 @@ def record(job: JobContext, entry: BackupEntry, kind: str, state: str, content: 
 
 
 def accept(job: JobContext, request: protocol.Accept) -> str:
-    """Record that a backup is as small as it should be. Later ones are compared with it."""
+    """Mark a suspect backup as trusted, so that later backups are compared with it."""
     with job.home.lock("accept"):
         entry = job.find(request.backup)
         remove_abandoned_locks(job)
@@ -89,8 +89,7 @@ def accept(job: JobContext, request: protocol.Accept) -> str:
 
 
 def prune(job: JobContext, request: protocol.Prune) -> list[PruneDecision]:
-    """Decide which backups are kept; without `dry_run` the others are removed, and their space is freed, also that of interrupted
-    runs."""
+    """Apply the retention rules. Unless `dry_run`, remove the other backups and interrupted runs, and free their space."""
     with job.home.lock("prune"):
         known = job.own_entries()
         damaged = {one.id for one in known if job.damage(one)}
@@ -104,7 +103,7 @@ def prune(job: JobContext, request: protocol.Prune) -> list[PruneDecision]:
 
 
 def _remove(job: JobContext, removed: Sequence[BackupEntry]) -> None:
-    """Remove backups and free their space. A note has the next prune finish that, although it finds them gone."""
+    """Remove backups and free their space. If interrupted, the BEGUN flag makes the next prune free the space."""
     remove_abandoned_locks(job)
     was_begun = job.home.status().get(BEGUN, True)
     job.home.note(**{BEGUN: True})
@@ -115,8 +114,7 @@ def _remove(job: JobContext, removed: Sequence[BackupEntry]) -> None:
 
 
 def entries_to_remove(removed: Sequence[BackupEntry]) -> list[list[str]]:
-    """The entries of these backups in the order of their removal, manifests first: an interruption then leaves no backup that
-    only looks complete. Pure."""
+    """Group entries for removal, manifests first, so that an interruption leaves no backup that only looks complete. Pure."""
     manifests = [entry.manifest for entry in removed if entry.manifest]
     others = [snapshot for entry in removed for snapshot in entry.snapshots if snapshot != entry.manifest]
     return [snapshots for snapshots in (manifests, others) if snapshots]
@@ -186,7 +184,7 @@ def _archive(job: JobContext, arguments: tuple[str, ...]) -> BackupCheck:
 
 
 def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> None:
-    """Check a repository while the agent writes to it. What the agent removes meanwhile looks damaged once, but not twice."""
+    """Check a repository without locking it. Retries once, because files that the agent removes meanwhile look like damage."""
     try:
         repository.run(*arguments, "--no-lock")
     except CheckFailed:

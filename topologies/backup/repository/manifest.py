@@ -69,11 +69,10 @@ class Manifest(_Record):
     modules: tuple[str, ...] = ()
     spec: dict[str, Any] = Field(default_factory=dict)
     digest: dict[str, Any] | None = None
-    """As `Digest.to_data` returns it. It is computed after the backup is complete, so it has an entry of its own, and is
-    added when the manifest is read."""
+    """The result of `Digest.to_data`. It is computed after the backup, stored in its own entry, and added on reading."""
 
     def data_memory_bytes(self, shard: ShardRecord) -> int:
-        """The memory of a shard's data alone. Earlier releases noted only what included the replication backlog."""
+        """The memory of a shard's data alone. For backups of earlier releases, it is estimated by subtracting the backlog."""
         if shard.data_memory_bytes is not None:
             return shard.data_memory_bytes
         replicated = self.topology != "standalone" and self.spec.get("replicas") != 0
@@ -95,8 +94,7 @@ class Manifest(_Record):
 
 
 def make_id(began: float, last: str | None = None) -> str:
-    """The name of a backup: its beginning in UTC. Names sort in the order in which backups were made, even when the clock
-    went back after `last`."""
+    """Name a backup by its start time in UTC. The name sorts after `last` even if the clock went back."""
     name = _named(datetime.fromtimestamp(began, UTC))
     if last is None or name > last:
         return name
@@ -113,7 +111,7 @@ def skew_seconds(shards: tuple[ShardRecord, ...]) -> float:
 
 
 def gaps(manifest: Manifest) -> list[str]:
-    """What is missing for a restore, one sentence each; empty for a complete backup."""
+    """Describe each reason why a backup is incomplete; empty for a complete one."""
     found = []
     have = {shard.shard for shard in manifest.shards}
     missing = [number for number in range(1, manifest.shard_count + 1) if number not in have]

@@ -27,7 +27,7 @@ NO_BUCKET = "bucket does not exist"
 LOCK_PATIENCE = "30s"
 """How long a command waits for another process that has locked the repository."""
 REACH_SECONDS = 30.0
-"""Limit for the first command. restic itself tries for 15 minutes to reach a server that is down."""
+"""Timeout for the first command. restic itself retries an unreachable server for 15 minutes."""
 PIPE_BYTES = 1 << 20
 """Large pipes save switches between reader and writer. They have this size from the start: some kernels (CVE-2023-52672) never
 wake a writer whose full pipe is enlarged."""
@@ -40,10 +40,10 @@ DAMAGE = ("ciphertext verification failed", "does not match", "hash does not mat
 
 AWAY = ("connection refused", "connection reset", "broken pipe", "i/o timeout", "no such host", "no route to host",
         "network is unreachable", "deadline exceeded")  # fmt: skip
-"""Errors of a connection. They cut replies short, which proves no damage."""
+"""Connection errors. They truncate replies, which must not be mistaken for damage."""
 _CHATTER = ("repository ", "created new cache", "using temporary", "The repository contains damaged", "These damaged files",
             "Damaged pack files", "restic repair", "Fatal: repository contains errors")  # fmt: skip
-"""Lines of restic beside the reason. Its advice to repair is left out, because a repair gives up data."""
+"""Lines of restic's output to omit from errors. They include its advice to repair, because a repair discards data."""
 
 
 class NoRepository(ToolkitError):
@@ -109,12 +109,12 @@ class Repository:
         return (Path(self.location) / "config").is_file()
 
     def may_be_locked(self) -> bool:
-        """False for a local repository without locks; of a remote one only restic knows."""
+        """False only for a local repository without locks. A remote one cannot be checked without restic."""
         locks = Path(self.location) / "locks"
         return not locks.is_dir() or any(locks.iterdir())
 
     def require_room(self) -> None:
-        """Raises Unreachable when a local repository is on the disk of the servers, and only their part of it is left."""
+        """Raise Unreachable if a local repository shares the servers' disk and only their reserve is still free."""
         place, home = Path(self.location), self._password_file.parent
         if self.is_laid_out() and place.stat().st_dev == home.stat().st_dev and is_left_to_servers(place):
             raise Unreachable(
@@ -160,7 +160,7 @@ class Repository:
                 capture_output=True, text=True, check=False, timeout=seconds,
             )  # fmt: skip
         except subprocess.TimeoutExpired as error:
-            raw: str | bytes = error.stderr or b""  # bytes, whatever was asked for
+            raw: str | bytes = error.stderr or b""  # bytes even with text=True
             errors = _errors_in(raw if isinstance(raw, str) else raw.decode(errors="replace"))
             if any(NO_BUCKET in sentence for sentence in errors):
                 raise self.explain(NO_REPOSITORY, "", arguments[0]) from None
@@ -225,7 +225,7 @@ class Repository:
         command, pipe = self._command(arguments), subprocess.PIPE
         try:
             return subprocess.Popen(command, env=self._environment, stdin=stdin, stdout=pipe, stderr=pipe, pipesize=PIPE_BYTES)
-        except PermissionError:  # users who are not root may have less
+        except PermissionError:  # the pipe size limit may be lower for non-root users
             return subprocess.Popen(command, env=self._environment, stdin=stdin, stdout=pipe, stderr=pipe)
 
     def _command(self, arguments: Sequence[str]) -> list[str]:

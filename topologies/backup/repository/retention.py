@@ -14,7 +14,7 @@ from topologies.backup.repository.catalogue import BackupEntry
 from topologies.spec.fields.backup import Retention
 
 KEPT_AFTER_RESTORE = timedelta(days=7)
-"""A restore that was interrupted may have replaced the data already: then only the same backup brings any back."""
+"""How long a restored backup is kept. An interrupted restore may have replaced the data, and needs the same backup again."""
 
 
 @dataclass(frozen=True)
@@ -38,8 +38,10 @@ def decide_retention(
     entries: Iterable[BackupEntry], retention: Retention, zone: tzinfo, now: datetime, damaged: Collection[str] = (),
     restored: Collection[str] = (),
 ) -> list[RetentionDecision]:  # fmt: skip
-    """Decide about every backup, in the order in which they were made. Days, weeks and months are those of `zone`; `damaged`
-    are the names of damaged ones, `restored` of those that were restored lately."""
+    """Decide for each backup, oldest first, whether to keep it.
+
+    Calendar periods use `zone`. `damaged` and `restored` are the ids of damaged and recently restored backups.
+    """
     known = sorted(entries, key=lambda entry: entry.id)
     complete = [entry for entry in known if entry.is_restorable and entry.id not in damaged]
     trusted = [entry for entry in complete if not entry.is_suspect]

@@ -1,6 +1,6 @@
-"""Recognises backups that were made while the data was gone. Pure.
+"""Detects backups that were made after a data loss. Pure.
 
-Such a backup is intact, so no verification finds it. It is compared with the last trusted one when it is made, and the verdict is
+Such a backup is intact, so it passes verification. It is compared with the last trusted one when it is made, and the verdict is
 stored with it: after pruning, data that shrank slowly would look like a sudden loss.
 """
 
@@ -13,7 +13,7 @@ from topologies.byte_sizes import MIB, format_bytes
 from topologies.plural import plural
 
 MIN_LOST_KEYS, MIN_LOST_BYTES = 10, MIB
-"""Tiny data sets halve all the time. A smaller loss counts only if it leaves the whole backup empty."""
+"""Minimum loss that counts, because tiny data sets often halve. A smaller loss counts only if the backup is empty."""
 UNLIMITED_PERCENT = 100
 
 
@@ -24,7 +24,7 @@ def trusted(known: Sequence[BackupEntry], owner: str) -> list[BackupEntry]:
 
 
 def shrinkage(new: Manifest, old: Manifest, max_percent: int) -> str:
-    """How `new` is more than `max_percent` smaller than `old`; empty if it is not."""
+    """Describe the loss if `new` is more than `max_percent` smaller than `old`; otherwise return an empty string."""
 
     def has_shrunk(now: int, before: int, minimum: int) -> bool:
         return before - now >= minimum and (before - now) * 100 > before * max_percent
@@ -38,14 +38,14 @@ def shrinkage(new: Manifest, old: Manifest, max_percent: int) -> str:
 
 
 def _comparable_parts(new: Manifest, old: Manifest) -> Iterator[tuple[str, Manifest | ShardRecord, Manifest | ShardRecord]]:
-    """The whole, and each shard that has kept its slots: the loss of one among many hardly shows in the total."""
+    """Pair the totals, and each shard whose slots are unchanged: losing one shard of many barely changes the total."""
     yield "it", new, old
     by_slots = {shard.slots: shard for shard in old.shards}
     yield from ((f"shard {shard.shard}", shard, by_slots[shard.slots]) for shard in new.shards if shard.slots in by_slots)
 
 
 def with_missing_verdicts(known: Sequence[BackupEntry], is_empty: Callable[[BackupEntry], bool]) -> list[BackupEntry]:
-    """Releases up to 0.3 stored no verdict. Their last backups are suspect if they are empty and an earlier one is not."""
+    """Judge backups of releases up to 0.3, which stored no verdict: trailing empty ones are suspect if an earlier one is not."""
     empty: set[str] = set()
     for entry in reversed([entry for entry in known if entry.is_restorable and not entry.is_suspect]):
         if entry.is_suspect is not None or not is_empty(entry):
