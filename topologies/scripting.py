@@ -96,13 +96,14 @@ class DeployedStack:
         # These are slow to import, and many scripts only need a client.
         from topologies.drills import definition, run_drills, runner  # noqa: PLC0415
         from topologies.drills.workloads.registry import choose_workloads  # noqa: PLC0415
+        from topologies.hosts.engine_affinity import on_its_engine  # noqa: PLC0415
 
         if repeat < 1 or clients < 1 or rate < 0:
             raise UsageError(f"{repeat=}, {clients=}, {rate=}: repeat and clients must be at least 1, and rate at least 0")
         if mode not in ("plain", "wait", "waitaof"):
             raise UsageError(f"there is no mode {mode!r}; use plain, wait or waitaof")
         use_docker_context()
-        drill, access = definition.find(name), self._stack.access()
+        drill, access = definition.find(name), on_its_engine(self._stack).access()
         names = workloads if isinstance(workloads, str) else ",".join(workloads)
         chosen, notes = choose_workloads(names, access.inventory) if names else ((), ())
         request = runner.DrillRequest(

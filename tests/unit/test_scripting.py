@@ -1,6 +1,7 @@
 """What a script gets from a deployed stack, where no servers are needed."""
 
-from unittest.mock import MagicMock
+import os
+from unittest.mock import MagicMock, patch
 
 import pytest
 
@@ -8,13 +9,17 @@ from tests.unit.observations import inventory_of
 from topologies import DeployedStack, DrillReport, ExitCode, ToolkitError, UsageError, open_stack
 from topologies.drills import run_drills
 from topologies.drills.events import VERSION, Fault, Phase, Start, encode
+from topologies.hosts import engine_affinity
+from topologies.hosts.docker_client import address_of
 
 
 @pytest.fixture
-def stack():
+def stack(tmp_path):
     deployed = MagicMock()
+    deployed.name, deployed.owner = "shop", "owner"
     deployed.access().inventory = inventory_of("cluster")
-    return DeployedStack(deployed)
+    with patch.dict(os.environ, XDG_STATE_HOME=str(tmp_path), DOCKER_HOST=f"unix://{tmp_path}/own.sock"):
+        yield DeployedStack(deployed)
 
 
 def test_missing_outputs_are_named(tmp_path):
@@ -32,6 +37,15 @@ def test_ctrl_c_ends_the_script_and_not_only_the_drill(stack, monkeypatch):
     monkeypatch.setattr(run_drills, "run_drill", lambda *_: MagicMock(interrupted=True))
     with pytest.raises(KeyboardInterrupt):
         stack.drill("crash-primary")
+
+
+def test_a_drill_uses_the_stacks_engine_after_the_user_has_selected_another(stack, monkeypatch, tmp_path):
+    own = address_of()
+    engine_affinity.record_engine("shop", "owner")
+    os.environ["DOCKER_HOST"] = f"unix://{tmp_path}/other.sock"
+    monkeypatch.setattr(engine_affinity, "_objects", lambda endpoint, *_: {"node"} if endpoint.address == own else set())
+    monkeypatch.setattr(run_drills, "run_drill", lambda *_: MagicMock(interrupted=False, summary=address_of()))
+    assert stack.drill("crash-primary").summary == own
 
 
 def test_only_a_healed_fault_has_a_window(tmp_path):
