@@ -7,7 +7,7 @@ A cluster forms in 0.2 to 0.4 s, where `redis-cli --cluster create` takes 2 to 3
 - A replica learns its primary as soon as it knows it, and then introduces itself again: a MEET to a node that knows the sender
   carries role and slots at once.
 - A primary accepts clients only after it was in a majority for `cluster-node-timeout`, but at least 0.5 s (`clusterUpdateState`).
-  While the cluster is empty, that time-out is lowered for this moment and then set back.
+  While the cluster is empty, that timeout is lowered for this moment and then set back.
 """
 
 from collections.abc import Iterable, Iterator
@@ -28,7 +28,7 @@ from topologies.stack.inventory import Inventory, NodeEntry
 HURRIED_TIMEOUT_MS = 500
 """Minimum time that a primary waits before it accepts clients (CLUSTER_MIN_REJOIN_DELAY)."""
 HURRY_AFTER_SECONDS = 0.4
-"""Lowering the time-out earlier than this has no effect, and leaves it low for longer."""
+"""Lowering the timeout earlier than this has no effect, and leaves it low for longer."""
 HURRIED_MS_PER_NODE = 20
 """The lowered timeout grows with the cluster, because each node pings every other one twice per timeout."""
 MOST_HANDSHAKES = 8
@@ -44,7 +44,7 @@ Gossip opens all links at once, and a node reopens a link that is silent for the
 nodes on two CPUs never finish.
 """
 START_SECONDS = 2
-"""A primary accepts no clients in this time after its start, whatever the time-out (CLUSTER_WRITABLE_DELAY)."""
+"""A primary accepts no clients in this time after its start, whatever the timeout (CLUSTER_WRITABLE_DELAY)."""
 NAME_SECONDS = 0.4
 """Pause between the MEETs that spread an announced hostname.
 
@@ -321,7 +321,7 @@ def _orphaned(members: _Members, slots: Slots) -> Slots:
 
 
 def _failover_seconds(inventory: Inventory) -> float:
-    """Time for one failover. A second one within twice the node time-out could leave two primaries for the same slots."""
+    """Time for one failover. A second one within twice the node timeout could leave two primaries for the same slots."""
     return 2 * (inventory.cluster.node_timeout_ms / 1000 if inventory.cluster else 5.0) + 2.0
 
 

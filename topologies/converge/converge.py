@@ -158,7 +158,7 @@ def reach_shape(
 
     While nodes are `away`, because their Docker host is down, it returns once only waits remain.
 
-    Takes at most `seconds` (default: a minute and what the declared time-outs need), or 15 minutes while nodes load or copy data.
+    Takes at most `seconds` (default: a minute and what the declared timeouts need), or 15 minutes while nodes load or copy data.
     Raises NotOurs when a server answers that is not of this stack, CheckFailed when data would be lost, a node cannot start or
     the time is over, Unreachable when nodes still do not answer then.
     """
@@ -222,7 +222,7 @@ def refuse_strangers(observation: Observation) -> None:
 
 
 def default_seconds(inventory: Inventory) -> float:
-    """A minute, and three rounds of failure detection and election at the declared time-outs."""
+    """A minute, and three rounds of failure detection and election at the declared timeouts."""
     cluster = 4 * 3 * inventory.cluster.node_timeout_ms / 1000 if inventory.cluster else 0.0
     sentinel = 3 * inventory.sentinel.down_after_ms / 1000 + 60 if inventory.sentinel else 0.0
     return BASE_SECONDS + cluster + sentinel
