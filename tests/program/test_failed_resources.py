@@ -13,6 +13,12 @@ from tests.program.test_components import Recorder, plan_of
 from topologies.provision.resources.topology import Topology, TopologyArgs
 
 
+def ignore_unread_outputs(loop, context):
+    """Every output of a skipped resource holds the RunError, and asyncio would log each unread one at garbage collection."""
+    if not (isinstance(context.get("exception"), pulumi.RunError) and "never retrieved" in context["message"]):
+        loop.default_exception_handler(context)
+
+
 def update(monkeypatch, failing):
     """Update a running stack with one `failing` resource. Returns what was registered, and the connection."""
     answer, recorder, plan = MockMonitor.RegisterResource, Recorder(), plan_of("replication", replicas=2)
@@ -24,6 +30,7 @@ def update(monkeypatch, failing):
         return response
 
     async def program():
+        asyncio.get_running_loop().set_exception_handler(ignore_unread_outputs)
         pulumi.runtime.set_mocks(recorder, project="redis-topologies", stack="shop", preview=False)
         topology = Topology("shop", TopologyArgs(plan, existing=[node.container for node in plan.nodes]))
         await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True)
