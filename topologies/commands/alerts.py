@@ -115,7 +115,7 @@ def silence(
     stack: NameOption = None,
     alert: Annotated[str | None, typer.Option(metavar="NAME", help="Only this alert; default: all.")] = None,
 ) -> None:
-    """Send no notifications for some time. Alerts stay on the live page, and the heartbeat goes on."""
+    """Send no notifications for some time. Alerts stay on the live page, and the heartbeat continues."""
     seconds = _silence_seconds(duration)
     chosen = _alert_name(alert) if alert else None
     name, notifications = _monitored(context, stack)

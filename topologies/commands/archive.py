@@ -65,7 +65,7 @@ def restore(
     replace: Annotated[bool, typer.Option("--replace", help="Give up what the target holds now.")] = False,
     as_json: JsonOption = False,
     owner: Annotated[
-        str | None, typer.Option("--owner", metavar="ID", help="Of several stacks called S the one with this owner id.")
+        str | None, typer.Option("--owner", metavar="ID", help="Whose archive to read; `ranges` shows the owner ids.")
     ] = None,
 ) -> None:
     """Restore the data that --stack held at the end of a given second, into a stack of any shape.

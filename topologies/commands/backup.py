@@ -53,7 +53,7 @@ from topologies.stack.stack import Stack
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]
 DigestOption = Annotated[
-    bool, typer.Option("--digest/--no-digest", help="Load the snapshots into scratch servers, which takes as much memory.")
+    bool, typer.Option("--digest/--no-digest", help="Compute the digest; needs the memory of the largest shard.")
 ]
 
 
@@ -236,7 +236,7 @@ def accept_command(
 def prune_command(
     context: typer.Context,
     stack: NameOption = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would go.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be removed.")] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Remove the backups that the retention does not keep; the same report with and without --dry-run."""
@@ -258,7 +258,7 @@ def rehearse_command(
     key: Annotated[
         Path | None,
         typer.Option(
-            "--key", metavar="FILE", help="Prove that this exported key alone opens the backups; asks for its passphrase"
+            "--key", metavar="FILE", help="Prove that this exported key alone opens the backups; asks for its passphrase."
         ),
     ] = None,
     as_json: JsonOption = False,
@@ -319,7 +319,7 @@ def import_key_command(
     context: typer.Context,
     file: Annotated[Path, typer.Argument(help="What export-key wrote.", exists=True, dir_okay=False)],
     stack: NameOption = None,
-    replace: Annotated[bool, typer.Option("--replace", help="Replace the password of this stack, which is kept.")] = False,
+    replace: Annotated[bool, typer.Option("--replace", help="Replace the repository password; the old one is kept.")] = False,
 ) -> None:
     """Import an exported key, so that this stack reads the repository of another machine."""
     backups = backups_of(stack_of(context, stack))

@@ -29,7 +29,7 @@ def table(found: list[Drift]) -> Table:
 
 
 def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
-    """Show every parameter, user, address, image and limit that is not as declared, and whether shape and slots are whole."""
+    """Show every parameter, user, address, image and limit that is not as declared, and problems of shards and slots."""
     access = stack.access()
     inventory = access.inventory
     with Fleet(access) as fleet:

@@ -78,14 +78,12 @@ WithOption = Annotated[
     typer.Option("--with", metavar="COMMAND", help="Your own load: a shell line that gets REDIS_URL, and must exit with 0."),
 ]
 WarmUpOption = Annotated[
-    float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Its minimum run time before the fault.")
+    float, typer.Option("--with-warm-up", min=0, metavar="SECONDS", help="Minimum run time of --with before the fault.")
 ]
 WithTimeoutOption = Annotated[
-    float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="How long it may run after the heal, until SIGTERM.")
+    float, typer.Option("--with-timeout", min=0, metavar="SECONDS", help="Time limit of --with after the heal, then SIGTERM.")
 ]
-UpOption = Annotated[
-    bool, typer.Option("--up/--no-up", help="Whether another `pulumi up` after the last repetition must keep all roles.")
-]
+UpOption = Annotated[bool, typer.Option("--up/--no-up", help="End with a `pulumi up`, and check that it keeps all roles.")]
 
 
 @app.command("list")

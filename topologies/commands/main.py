@@ -52,9 +52,7 @@ GROUPS = {
         "switchover": Listed("Make a replica the primary.", ("--stack cluster --shard 2",)),
         "promote": Listed("Move the writes to a standby at a second site.", ("--stack shop-dr", "--stack shop-dr --force")),
         "reshard": Listed("Move slots between shards.", ("--stack cluster --plan", "--stack cluster")),
-        "rotate": Listed(
-            "Replace passwords and certificates while applications go on.", ("passwords --stack cluster --grace 1h",)
-        ),
+        "rotate": Listed("Replace passwords and certificates without downtime.", ("passwords --stack cluster --grace 1h",)),
         "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
         "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
         "recover": Listed("Repair an interrupted or outdated Pulumi state.", ("--stack cluster",)),

@@ -186,7 +186,7 @@ def run(
     password_file: PasswordOption = None,
     authority: AuthorityOption = None,
     replace_data: Annotated[bool, typer.Option("--replace", help="Give up what the stack holds now.")] = False,
-    again: Annotated[bool, typer.Option("--again", help="Copy everything once more instead of going on.")] = False,
+    again: Annotated[bool, typer.Option("--again", help="Copy everything again instead of resuming.")] = False,
     as_json: JsonOption = False,
     certificate: CertificateOption = None,
     key: KeyOption = None,
@@ -213,7 +213,7 @@ def run(
 def cut_over_command(
     stack: ToOption,
     are_stopped: Annotated[
-        bool, typer.Option("--stopped", help="Your applications have stopped writing, because the source cannot refuse it.")
+        bool, typer.Option("--stopped", help="For a source that cannot block writes: you have stopped all writers.")
     ] = False,
     as_json: JsonOption = False,
 ) -> None:

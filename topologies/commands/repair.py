@@ -30,7 +30,7 @@ def main(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Say what is wrong and what would be done; change nothing.")] = False,
     accept_loss: Annotated[
         bool,
-        typer.Option("--accept-loss", help="Also do what gives up data of nodes that are gone: takeovers, empty slots."),
+        typer.Option("--accept-loss", help="Allow steps that lose the data of missing nodes: takeovers, empty slots."),
     ] = False,
     record: Annotated[
         Path | None,

@@ -40,7 +40,7 @@ StallOption = Annotated[
     float, typer.Option("--stall-ms", min=1, max=100, help="About how long, in ms, a node moves keys before it serves clients.")
 ]
 RateOption = Annotated[
-    float | None, typer.Option("--rate-mb", min=0.1, help="Most megabytes per second that one node sends; default: no limit.")
+    float | None, typer.Option("--rate-mb", min=0.1, help="Bandwidth limit per node, in MB/s; default: no limit.")
 ]
 
 
@@ -58,8 +58,8 @@ def main(
         str,
         typer.Option(metavar="NODE=WEIGHT,…", help="Shares by node or by number of a shard; 1 if not named, 0 gives all away."),
     ] = "",
-    by: Annotated[str, typer.Option(metavar="slots|keys|bytes", help="What is shared out.")] = "slots",
-    way: Annotated[str, typer.Option(metavar="auto|keys", help="keys: key by key, also if the engine can do more.")] = "auto",
+    by: Annotated[str, typer.Option(metavar="slots|keys|bytes", help="What to balance.")] = "slots",
+    way: Annotated[str, typer.Option(metavar="auto|keys", help="keys: use MIGRATE instead of atomic migration.")] = "auto",
     stall_ms: StallOption = Limits.stall_seconds * 1000,
     rate_mb: RateOption = None,
     as_json: JsonOption = False,
