@@ -116,12 +116,14 @@ def _recipes(results: Sequence[Result]) -> Iterator[str]:
     yield f"| workload | {' | '.join(policies)} |"
     yield "|---" * (len(policies) + 1) + "|"
     sentences = []
+    names_by_row: dict[str, list[str]] = {}
     for name in RECIPES:
         own = [result for result in results if result.workload == name]
         cells = [worst(result for result in own if result.policy == policy) for policy in policies]
-        yield f"| {name} | {' | '.join(cell.word if cell else 'not measured' for cell in cells)} |"
+        names_by_row.setdefault(" | ".join(cell.word if cell else "not measured" for cell in cells), []).append(name)
         if found := worst(own):
             sentences.append(_wrap(f"- **{name}** ({found.policy}, {found.drill}): {found.sentence}."))
+    yield from (f"| {', '.join(names)} | {row} |" for row, names in names_by_row.items())
     yield from ("", *sentences)
 
 

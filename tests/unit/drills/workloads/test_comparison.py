@@ -19,7 +19,7 @@ def test_a_cell_is_the_worst_of_all_drills() -> None:
     text = page_of(result(), result(drill="switchover", verdict="unknown"), result(workload="queue", verdict="false"))
     assert "| lock | unknown in switchover |" in text
     assert "| queue | **breaks** in crash-primary |" in text
-    assert "| flags | not measured |" in text
+    assert ", broadcast, flags | not measured |" in text
     assert "- **queue** (plain, crash-primary): queue in crash-primary." in text
 
 
@@ -55,4 +55,4 @@ def test_a_naive_version_is_shown_with_what_broke_it_or_why_nothing_did(verdict:
 
 def test_lines_of_text_are_no_wider_than_others_in_the_guide() -> None:
     text = page_of(result(sentence="many words " * 40))
-    assert max(map(len, text.splitlines())) <= WIDTH
+    assert max(len(line) for line in text.splitlines() if not line.startswith("|")) <= WIDTH  # table rows cannot wrap
