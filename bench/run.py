@@ -25,6 +25,7 @@ from bench import (
     drill_overhead,
     encryption,
     endpoint,
+    failover,
     migrating,
     provisioning,
     resharding,
@@ -57,6 +58,7 @@ WITH_DATA: dict[str, Callable[[int, float], list[Comparison]]] = {
     "restore": backups.compare_restore,
     "reshard": resharding.compare,
     "migrate": migrating.compare,
+    "failover": failover.compare,
 }
 """These take the rounds and a factor for the amount of data."""
 NAMES = (*COMPARISONS, *WITH_DATA)
