@@ -17,9 +17,9 @@ end_forked_children() {
 }
 
 # replica_view ADDRESS: what the INFO on standard input says of that node; nothing if it is silent or follows another one.
-# "synced ADDRESS OFFSET PRIORITY UPTIME LINK" if it may take over, else "unfit ADDRESS" or "primary ADDRESS".
+# "synced ADDRESS OFFSET PRIORITY UPTIME LINK" if it may take over, else "unfit ADDRESS REASON" or "primary ADDRESS".
 replica_view() {
-    separators=$(printf ':\r') followed='' offset=-1 priority=0 uptime=0 link='' fitness=synced
+    separators=$(printf ':\r') followed='' offset=-1 priority=0 uptime=0 link='' flaw=''
     while IFS=$separators read -r name value _; do
         case $name:$value in
             role:master) echo "primary $1" ;;
@@ -29,15 +29,13 @@ replica_view() {
             slave_priority:*) priority=$value ;;
             uptime_in_seconds:*) uptime=$value ;;
             master_replid:"$last_history") ;;
-            master_replid:* | loading:1 | master_sync_in_progress:1 | master_link_down_since_seconds:-1) fitness=unfit ;;
+            master_replid:* | loading:1 | master_sync_in_progress:1 | master_link_down_since_seconds:-1) flaw=$name:$value ;;
         esac
     done
     [ "$followed" = "$ADDRESS" ] || return 0
-    if [ "$fitness" = synced ] && [ "$priority" -gt 0 ] && [ "$offset" -ge "$last_offset" ]; then
-        echo "synced $1 $offset $priority $uptime $link"
-    else
-        echo "unfit $1"
-    fi
+    [ "$priority" -gt 0 ] || flaw=priority:0
+    [ "$offset" -ge "$last_offset" ] || flaw=offset:$offset
+    if [ -z "$flaw" ]; then echo "synced $1 $offset $priority $uptime $link"; else echo "unfit $1 $flaw"; fi
 }
 
 replica_views() {
@@ -52,7 +50,7 @@ find_successor() {
     case $replicas in
         *primary*) obstacle="another node is primary already" && return 1 ;;
         *synced*) successor=$(printf '%s\n' "$replicas" | sort -k 1,1 -k 3,3nr -k 4,4n -k 5,5nr | { read -r _ best _ && echo "$best"; }) ;;
-        *) obstacle="no replica is in sync up to offset $last_offset" && return 1 ;;
+        *) obstacle="no replica is in sync up to offset $last_offset ($(printf %s "${replicas:-none answers}" | tr '\n' ' '))" && return 1 ;;
     esac
 }
 

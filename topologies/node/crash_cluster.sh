@@ -5,25 +5,38 @@ TURN_SECONDS=0.2 # a replica asks for votes within 0.1 s
 
 own_line=$(grep myself "$DATA/nodes.conf")
 own_id=${own_line%% *}
+has_waited=''
 
 # A cluster moves replicas between shards. Addresses that the stack does not have may belong to strangers.
+# A former primary that has just returned as a replica is listed as a primary without slots until its next ping.
 possible_successors() {
-    while read -r _ address flags followed _; do
-        [ "$followed" = "$own_id" ] || continue
-        case $flags in *nofailover*) continue ;; esac
-        case " $PEERS " in *" ${address%%:*} "*) echo "${address%%:*}" ;; esac
+    while read -r _ address flags followed _ _ _ _ slots; do
+        peer=${address%%:*}
+        case $flags,$followed,$slots," $PEERS " in
+            *nofailover*) ;;
+            *,"$own_id",,*" $peer "*) echo "$peer" ;;
+            master*,-,,*" $peer "*) follows_me "$peer" < /dev/null && echo "$peer" & ;;
+        esac
     done < "$DATA/nodes.conf"
+    wait
 }
 
-# For each primary with slots in the CLUSTER NODES on standard input: "ID votes", "ID silent", "ID failed" or "ID myself".
+# voter_view ID ADDRESS: a primary votes only for a node that it knows as a replica of this one.
+voter_view() {
+    case $(printf '%s\n' "CLUSTER REPLICAS $own_id" PING | ask admin "$2" "$PORT") in
+        *" $successor:"*PONG) echo "$1 votes" ;;
+        *PONG) echo "$1 unaware" ;;
+        *) echo "$1 silent" ;;
+    esac
+}
+
+# For each primary with slots in the CLUSTER NODES on standard input: its `voter_view`, "ID failed" or "ID myself".
 voter_views() {
     while read -r id address flags _ _ _ _ _ slots; do
         [ -n "$slots" ] || continue
         case ${flags%,nofailover},$id," $PEERS " in
             master,"$own_id",*) echo "$id myself" ;;
-            master,"$id",*" ${address%%:*} "*)
-                if [ "$(ask admin "${address%%:*}" "$PORT" PING)" = PONG ]; then echo "$id votes"; else echo "$id silent"; fi &
-                ;;
+            master,"$id",*" ${address%%:*} "*) voter_view "$id" "${address%%:*}" & ;;
             *) echo "$id failed" ;;
         esac
     done
@@ -39,32 +52,44 @@ has_recent_election() {
     case $(ask admin "$successor" "$PORT" CLUSTER INFO) in *auth-req_sent:*) ;; *cluster_state:*) return 1 ;; esac
 }
 
-find_voters() {
-    case $own_line in *\[*) obstacle="slots are being moved, which a replica may not know" && return 1 ;; esac
-    has_recent_election && obstacle="the shard's last election is too recent" && return 1
+has_majority() {
     voters=$(ask admin "$successor" "$PORT" CLUSTER NODES | voter_views)
     case $voters in *myself*) ;; *) obstacle="the ordinary failover has begun" && return 1 ;; esac
     lead=0
     for word in $voters; do
-        case $word in votes) lead=$((lead + 1)) ;; silent | failed | myself) lead=$((lead - 1)) ;; esac
+        case $word in votes) lead=$((lead + 1)) ;; unaware | silent | failed | myself) lead=$((lead - 1)) ;; esac
     done
-    obstacle="no majority of the primaries answers"
+    obstacle="no majority of the primaries can vote for $successor"
     [ "$lead" -gt 0 ]
+}
+
+# Nodes ping each other at least every half node timeout, so a voter that is unaware of the successor soon learns of it.
+find_voters() {
+    case $own_line in *\[*) obstacle="slots are being moved, which a replica may not know" && return 1 ;; esac
+    has_recent_election && obstacle="the shard's last election is too recent" && return 1
+    until has_majority; do
+        case $voters in *unaware*) has_waited=yes ;; *) return 1 ;; esac
+        [ $(($(now_ms) - began_ms)) -lt "$node_timeout_ms" ] && sleep 0.1 || return
+    done
 }
 
 # Shards that ask in the same epoch split the votes. So primaries that crash together take turns, in the order of their ids.
 await_turn() {
-    case $voters in *silent*) ;; *) return 0 ;; esac
+    case $voters in *silent*) has_waited=yes ;; *) return 0 ;; esac
     for word in $(printf '%s\n' "$voters" | sort); do
         case $word in silent | myself) sleep "$TURN_SECONDS" ;; esac
         [ "$word" != myself ] || break
     done
+}
+
+is_still_best() {
     chosen=$successor
     briefly find_successor && obstacle="its replicas changed meanwhile" && [ "$successor" = "$chosen" ]
 }
 
 elect_successor() {
-    await_turn || return
+    await_turn
+    [ -z "$has_waited" ] || is_still_best || return
     ask admin "$successor" "$PORT" CLUSTER FAILOVER FORCE >/dev/null
     latest_ms=$(($(now_ms) + ELECTION_MS))
     # shellcheck disable=SC2034 # crash.sh reads it

@@ -25,7 +25,7 @@ voter_view() {
         esac
         name=$value
     done
-    [ -n "$ip" ] || return 0
+    [ -n "$ip" ] && [ "$name" = PONG ] || return 0 # a timeout can cut the replies short
     if [ -z "$is_calm" ] || [ -z "$peer" ]; then
         echo busy
     elif [ -n "$sees_successor" ]; then
@@ -36,7 +36,7 @@ voter_view() {
 # Epoch 0 gets no vote. The epoch is read first: a failover that begins later has the same one as ours, and only one of them wins.
 voter_views() {
     for sentinel in $SENTINELS; do
-        { vote_request 0; printf 'SENTINEL %s %s\n' MASTER "$SERVICE" REPLICAS "$SERVICE" SENTINELS "$SERVICE"; } |
+        { vote_request 0; printf 'SENTINEL %s %s\n' MASTER "$SERVICE" REPLICAS "$SERVICE" SENTINELS "$SERVICE"; echo PING; } |
             ask admin "$sentinel" "$SENTINEL_PORT" | voter_view "$sentinel" &
     done
     wait

@@ -13,7 +13,7 @@ from topologies.spec.fields.stack import Spec
 PRELUDE = """
 ADDRESS=me PEERS='a b c d' SENTINELS='s1 s2 s3' QUORUM=2 SERVICE=main PORT=1 LINK_PORT=1 SENTINEL_PORT=2 DATA=.
 last_history=ours last_offset=100 successor=a since_last_crash=999 primary_seconds=999
-for script in confirm last_offset crash "crash_$1"; do . "$0/$script.sh"; done
+for script in confirm handover last_offset crash "crash_$1"; do . "$0/$script.sh"; done
 declared_value() { echo 5000; }
 ask() { # replies are in files named after the node and the command
     to=$2
@@ -87,7 +87,7 @@ def test_every_crash_prolongs_a_crash_loop(shell):
 
 def sentinel(voted=4, configured=3, primary="me", flags="master,disconnected", replica="slave") -> str:
     words = f"0 * {voted} ip {primary} port 1 flags {flags} config-epoch {configured} ip a port 1 flags {replica}"
-    return f"{words} ip peer port 2 runid its-id flags sentinel".replace(" ", "\n")
+    return f"{words} ip peer port 2 runid its-id flags sentinel PONG".replace(" ", "\n")
 
 
 def lead(shell, **changes) -> str:
@@ -115,6 +115,12 @@ def test_nobody_is_promoted_without_a_majority_or_beside_another_failover(shell,
     assert "REPLICAOF" not in lead(shell, **doubt)
 
 
+def test_a_sentinel_whose_reply_timed_out_halfway_counts_as_silent(shell):
+    half = sentinel().partition("ip\npeer")[0]
+    assert "REPLICAOF NO ONE" in lead(shell, s3_batch=half)
+    assert shell('find_voters || echo "$obstacle"', s2_batch=half).startswith("too few sentinels")
+
+
 def test_a_promotion_that_failed_is_not_announced(shell):
     assert "PUBLISH" not in lead(shell, a_batch="")
 
@@ -128,7 +134,9 @@ def members(own_flags="master") -> str:
     ("setting", "changes", "outcome"),
     [
         ("", {}, "can win"),
-        ("", {"c_PING": "LOADING"}, "no majority"),
+        ("", {"c_batch": "LOADING"}, "no majority"),
+        ("began_ms=0", {"c_batch": "PONG"}, "no majority"),
+        ("began_ms=$(now_ms); sleep() { cp b_batch c_batch; }", {"c_batch": "PONG"}, "can win"),
         ("", {"a_CLUSTER_NODES": members("master,fail")}, "ordinary failover"),
         ("", {"nodes.conf": "m me:1 myself,master - 0 0 1 connected 0-9 [9->-x]"}, "being moved"),
         ("since_last_crash=9", {}, "too recent"),
@@ -138,8 +146,14 @@ def members(own_flags="master") -> str:
     ],
 )
 def test_a_replica_of_a_cluster_is_asked_only_when_it_can_win(shell, setting, changes, outcome):
-    replies = {"a_CLUSTER_NODES": members(), "b_PING": "PONG", "c_PING": "PONG", "d_PING": "PONG"} | changes
+    replies = {"a_CLUSTER_NODES": members(), **{f"{voter}_batch": "r a:1 slave m\nPONG" for voter in "bcd"}} | changes
     assert outcome in shell(f'{setting}\nfind_voters && echo can win || echo "$obstacle"', "cluster", **replies)
+
+
+def test_a_replica_counts_before_gossip_has_spread_its_role(shell):
+    lines = ["m me:1 myself,master -", "w a:1 slave m", "x b:1 master -", "y c:1 master -", "z stranger:1 slave m"]
+    files = {"nodes.conf": "\n".join(f"{line} 0 0 1 connected" for line in lines), "b_ROLE": "slave\nme", "c_ROLE": "master"}
+    assert shell("possible_successors", "cluster", **files).split() == ["a", "b"]
 
 
 @pytest.mark.parametrize(
