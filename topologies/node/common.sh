@@ -17,7 +17,7 @@ send() {
 
 # ask USER HOST PORT COMMAND…: one command, answer on standard output, empty when nobody answers. PORT is the one for plaintext.
 # With a PORT_BASE (network.announce) each node has ports of its own, which follow from its address.
-# While TLS is being switched off, some nodes have it no more; then plaintext is allowed.
+# While TLS is being switched off, some nodes no longer offer it, so plaintext is tried next.
 # A command that timed out may have arrived, so it is not sent again. The `timeout` of busybox ends with 143, others with 124.
 ask() {
     user=$1 to=$2 at=$3
@@ -45,15 +45,15 @@ field() {
 # have neither its role nor its users.
 replace() {
     { printf '%s\n' "$2" > "$1.new" && [ -s "$1.new" ]; } || die "cannot write $1: is the disk full?"
-    sync "$1.new" 2>/dev/null || : # an image of one's own may have a `sync` that takes no file
+    sync "$1.new" 2>/dev/null || : # a custom image may have a `sync` that takes no file
     mv "$1.new" "$1" || die "cannot write $1: is the disk full?"
 }
 
 # whole_lines FILE: without the zeros and the unfinished last line that a crash may leave.
 whole_lines() { { tr -d '\000' < "$1"; echo; } | sed '$d'; }
 
-# in_present_subnet FILE: the file of a server, with the addresses that its stack has now. After `down` and `up` that may have another subnet, in
-# which the last part of each address is the same. The file tells the former one, because the server has announced itself there.
+# in_present_subnet FILE: prints a server's configuration with its addresses moved to the stack's subnet, which `down` and `up` can change.
+# The last part of each address stays the same. The address that the server announced shows the former subnet.
 in_present_subnet() {
     former=$(sed -nE 's/^(replica-announce-ip|sentinel announce-ip) "?([0-9.]+)\.[0-9]+"?$/\2/p' "$1" | tail -n 1)
     whole_lines "$1" | sed "s/ ${former:-${ADDRESS%.*}}\./ ${ADDRESS%.*}./"
@@ -63,7 +63,7 @@ certificate_lines() {
     [ "$TLS_MODE" = off ] || printf 'tls-cert-file %s/tls.pem\ntls-key-file %s/tls.pem\n' "$config" "$config"
 }
 
-# Who this server is, in its process title; also that it is closed for a restore (topologies/servers/closed_for_restore.py),
+# The process title: the stack and node, whether it is closed for a restore (topologies/servers/closed_for_restore.py),
 # and which replication history its files hold completely (kept_files.sh).
 identity() {
     printf '%s redis-topologies:%s/%s' '{title} {listen-addr} {server-mode}' "$STACK" "$NODE"

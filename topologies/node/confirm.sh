@@ -1,17 +1,17 @@
 # A primary that comes back may have been replaced in the meantime, or may be replaced right now. Writes that it acknowledged would be lost
 # when it learns of that. It asked who is primary before its server started (role.sh), but
 # - under Sentinel a failover may be under way just then: its old replicas follow it again, so `min-replicas-to-write` does not stop it,
-#   and it would acknowledge writes until it is told to follow, some ten seconds later;
-# - in a cluster the others take a primary for failed until two node time-outs after they agreed on it, also when it has long been back.
+#   and it would acknowledge writes until the sentinels demote it, some ten seconds later;
+# - in a cluster a primary stays flagged as failed for two node timeouts, even if it has long been back.
 #   As soon as a replica has copied its data again, that replica is elected in its place. The server itself refuses writes only for 2 s
 #   (CLUSTER_WRITABLE_DELAY);
-# - in plain replication whoever was promoted by hand may have been down just then, or was promoted while this node loaded its data.
+# - in plain replication a replica that was promoted by hand may have been down just then, or was promoted while this node loaded its data.
 # So a primary starts with its writes refused (NOREPLICAS: it demands more replicas than there can be) and accepts them when the
-# sentinels have seen it back, or other nodes have answered, and none of them knows better.
+# sentinels have seen it back, or other nodes have answered, and none of them names another primary.
 NOBODY_HAS=1000000
 PEERS_SECONDS=5     # for peers that start together with this node, as after a restart of the machine
 NOTICED_SECONDS=1.5 # by then all nodes of a cluster agree whether a primary was away; it takes no writes that early anyway
-ALONE=alone         # in the title of a primary that nobody could confirm: whoever was promoted meanwhile does not follow it
+ALONE=alone         # in the title of a primary that nobody could confirm: a node that was promoted meanwhile does not follow it
 
 hold_line() { printf 'min-replicas-to-write %s\n' "$NOBODY_HAS"; }
 
@@ -22,13 +22,13 @@ now_ms() {
 
 alive() { kill -0 "$server" 2>/dev/null; }
 
-# says WORD VIEWS: how many say so.
+# says WORD VIEWS: counts the views that equal WORD.
 says() { printf '%s\n' "$2" | grep -cxF "$1"; }
 
-# how_many LINES: how many have said anything.
+# how_many LINES: counts the lines that are not empty.
 how_many() { printf '%s\n' "$1" | grep -c .; }
 
-# sentinel_view SENTINEL AGE_MS: what it makes of this node, one word; none when it is silent.
+# sentinel_view SENTINEL AGE_MS: its view of this node, as one word; empty when it is silent.
 # seen: its last ping was answered, by the server that has run for AGE_MS; unseen: not yet; busy: a failover is under way;
 # else the address of the primary that it names instead.
 sentinel_view() {
@@ -56,11 +56,11 @@ sentinel_view() {
 sentinel_views() { for sentinel in $SENTINELS; do sentinel_view "$sentinel" "$1" & done; wait; }
 
 # decide_by_sentinels VIEWS WAITED_SECONDS: `follow ADDRESS` when a majority names another primary, `accept` writes, `accept alone`, or `wait`.
-# Sentinels that are silent, or name somebody who is not primary any more, are waited for as long as a failover takes.
+# Sentinels that are silent, or name a node that is not primary any more, are waited for as long as a failover takes.
 decide_by_sentinels() {
     majority=$(majority_of "$1")
     if [ "$(says busy "$1")" -gt 0 ]; then
-        echo wait # a failover that comes to nothing ends by its own time-out
+        echo wait # a failover that fails ends by its own timeout
     elif [ "$majority" = seen ] && [ "$(says seen "$1")" -eq "$(how_many "$1")" ]; then
         echo accept
     else
@@ -73,7 +73,7 @@ decide_by_sentinels() {
 }
 
 # decide_by_peers VIEWS WAITED_SECONDS: `follow ADDRESS` of a primary that serves, `accept` writes, `accept alone`, or `wait`.
-# When the peers contradict each other, or this node, somebody was promoted while some were away. Which of two primaries has the newer data
+# When the peers contradict each other, or this node, a node was promoted while others were down. Which of two primaries has the newer data
 # cannot be known here, so it waits until all agree, or a person settles it. Silent peers are waited for as long as they may take to start.
 decide_by_peers() {
     primary=$(printf '%s\n' "$1" | sed -n 's/^primary://p' | head -n 1)
@@ -93,8 +93,8 @@ decide_by_peers() {
     fi
 }
 
-# member_view ADDRESS ID: what another node of the cluster makes of this one, which has that id. `failed`: somebody may be elected in its place,
-# or was. Nothing: it is silent, or loads its data.
+# member_view ADDRESS ID: another cluster node's view of this one, which has that id. `failed` means that a replica was or may be
+# elected in its place. Empty if that node is silent or loading.
 member_view() {
     # shellcheck disable=SC2046 # one argument for each word
     set -- $(ask admin "$1" "$PORT" CLUSTER NODES | tr -d '\r' | grep "^$2 ")
@@ -118,8 +118,8 @@ member_views() {
     wait
 }
 
-# decide_by_members VIEWS WAITED_SECONDS: `accept` writes, or `wait`. A node tells all others at once whom it takes for failed, and all forget it
-# within the time of a failover, so few answers are enough.
+# decide_by_members VIEWS WAITED_SECONDS: `accept` writes, or `wait`. A failure is broadcast to all nodes, and all clear it
+# within the time of a failover, so a few answers are enough.
 decide_by_members() {
     case $1 in
         '' | *failed*) if [ "$2" -ge $((2 * FAILOVER_BOUND_SECONDS)) ]; then echo accept; else echo wait; fi ;;
@@ -157,7 +157,7 @@ await_answer() {
     [ -z "$replaced_by" ] || { follow "$replaced_by"; me ACL SETUSER sentinel on >/dev/null; }
 }
 
-# Runs beside the server until it is settled whether this node is still the primary. Sentinels that return late may still know better.
+# Runs beside the server until it is settled whether this node is still the primary. Sentinels that return late may still name another one.
 confirm_primary() {
     alone=''
     answering=$(seconds)

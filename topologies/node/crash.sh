@@ -1,5 +1,5 @@
-# Has a replica promoted at once when the server of a primary has died (docs/decisions/failover-on-crash.md).
-# Everybody else needs a timeout to tell a crash from a slow network. This script knows, and no server runs here until it is done.
+# Promotes a replica at once when the server of a primary has died (docs/decisions/failover-on-crash.md).
+# Other nodes need a timeout to tell a crash from a slow network. This script knows, and no server runs here until it is done.
 #
 # crash_cluster.sh and crash_sentinel.sh each define `possible_successors`, `find_voters` and `elect_successor`.
 # A check that fails says why in `obstacle`.
@@ -63,7 +63,7 @@ briefly() {
     return 1
 }
 
-# Notes this crash. A command that kills every server would otherwise send the role round the shard.
+# Records this crash, and is false in a crash loop. A command that kills every server would otherwise send the role round the shard.
 is_first_crash() {
     read -r previous 2>/dev/null < "$LAST_CRASH" || previous=0
     now=$(date +%s)

@@ -31,7 +31,7 @@ set_aside() {
     done
 }
 
-# The stack went on without the node that wrote this volume (topologies/hosts/left_volumes.py). The mark goes last.
+# Sets aside the files of a node that the stack has since replaced (topologies/hosts/left_volumes.py). The mark is removed last.
 set_aside_files_of_former_node() {
     grep -qx 'left the stack' "$DATA/identity" 2>/dev/null || return 0
     set_aside "$DATA/appendonlydir" "$DATA/dump.rdb" "$DATA"/*.conf "$DATA/fenced" "$DATA/restored" "$DATA/start-anyway"
@@ -111,7 +111,7 @@ damaged_file() {
     fi
 }
 
-# The primary that this node copies from; empty unless that one answers as such, so that its data is there to be copied.
+# The primary that this node copies from; empty unless it answers as a primary.
 primary_to_copy() {
     if [ "$TOPOLOGY" != cluster ]; then
         primary=$(printf '%s\n' "$role" | cut -d ' ' -f 2)
@@ -127,7 +127,7 @@ primary_to_copy() {
     [ -n "$primary" ] && [ "$(ask admin "$primary" "$PORT" CLUSTER MYID)" = "$id" ] && echo "$primary"
 }
 
-# After a server that could not start. A replica puts its damaged files aside, and copies everything from its primary when it starts again. They
+# Runs after a failed start. A replica puts its damaged files aside, and copies everything from its primary when it starts again. They
 # are kept, and nothing is touched where they may be the only copy: that is for a person to decide.
 set_aside_damaged_files() {
     damaged=$(damaged_file)

@@ -14,7 +14,7 @@ is_stopping() {
     return 0 # no answer, or a stranger: not a successor either way
 }
 
-# In any database. False when the server does not answer.
+# True when no database has a key; false when the server does not answer.
 has_no_keys() { case $(me INFO keyspace) in *db[0-9]*) return 1 ;; '# Keyspace'*) ;; *) return 1 ;; esac; }
 
 # True when convergence has marked this node as one that left the stack (topologies/converge/scaling.py), and it is really outside.
@@ -138,7 +138,7 @@ info_is_due_soon() {
     [ $((oldest - youngest)) -le 150 ] && [ "$oldest" -ge 480 ] && [ "$oldest" -le 590 ]
 }
 
-# Another moment costs clients a second. On a busy machine the right one may never come, so the wait is short. False when the sentinel does
+# A request at another moment costs clients a second. On a busy machine the right one may never come, so the wait is short. False when the sentinel does
 # not answer: it may be stopping too.
 await_good_moment() {
     period=unknown latest=$(($(seconds) + MOMENT_SECONDS))
@@ -191,7 +191,7 @@ linger() {
 
 endpoint_routes_here() { me CLIENT LIST | grep -q " name=endpoint:$NODE "; }
 
-# An endpoint closes its clients' connections to this node before they would be told READONLY (topologies/endpoint/handover.py).
+# An endpoint closes its clients' connections to this node before they would get READONLY (topologies/endpoint/handover.py).
 release_endpoints() {
     endpoint_routes_here || return 0
     ask admin "$successor" "$PORT" CLIENT KILL USER monitor >/dev/null

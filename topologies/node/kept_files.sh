@@ -109,7 +109,7 @@ pin_at_start() {
     link_files && commit_pin "$history" "$content" 0
 }
 
-# After a clean stop, which may have written a snapshot. A successor has everything that this node had.
+# Runs after a clean stop, which may have written a snapshot. A successor has everything that this node had.
 pin_at_stop() {
     read_pin
     if [ -n "$handed_over" ]; then

@@ -1,4 +1,4 @@
-# Records how far the server has got. After its crash, only that tells a replica in sync from one that lags (crash.sh).
+# Records a primary's replication offset. After a crash, it shows which replicas were in sync (crash.sh).
 LAST_OFFSET=$DATA/last-offset # "REPLICATION_ID OFFSET SECONDS", the last being for how long it has been primary with that id
 SAMPLE_SECONDS=0.25
 SAMPLES_PER_LOGIN=40 # a process for each sample would cost too much CPU time, and passwords and certificates change

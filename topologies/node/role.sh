@@ -20,7 +20,7 @@ was_primary() {
     fi
 }
 
-# The address of the node that the others take for the primary now; empty when there is none, or when it is this node.
+# The address of the node that the others name as primary; empty when there is none, or when it is this node.
 primary_elsewhere() {
     if [ "$TOPOLOGY" = sentinel ]; then
         majority_of_sentinels
@@ -80,10 +80,10 @@ slots_taken_over() {
 last_append_only() { sed -n 's/^appendonly //p' "$DATA/server.conf" 2>/dev/null | tail -n 1; }
 
 # True when this node wrote an append-only file whose manifest is gone. A server then starts empty, and writes over the parts that are left.
-# While the node is closed for a restore, that has removed it, and brings other data.
+# A running restore removes the manifest on purpose.
 has_lost_its_log() { [ "$(last_append_only)" = yes ] && [ ! -e "$DATA/appendonlydir/appendonly.aof.manifest" ] && [ ! -e "$DATA/fenced" ]; }
 
-# A replica that has followed a primary since its start has in memory what that had. One that started together with this node has only its files.
+# has_copy INFO: true when that node has keys in memory that came from a primary, and not only from its own files.
 has_copy() {
     printf '%s\n' "$1" | grep -q '^db[0-9]' || return 1
     case $(printf '%s\n' "$1" | field role),$(printf '%s\n' "$1" | field master_link_down_since_seconds) in slave,-1) return 1 ;; esac
@@ -174,7 +174,7 @@ close_for_restore() {
     say "a restore has not ended: applications are kept out" >&2
 }
 
-# True when this node may start with an older state than its replicas have. Where nobody takes over automatically (`never`), Docker leaves it down,
+# True when this node may start with an older state than its replicas have. Without automatic failover (`never`), Docker leaves it down,
 # but `make up` starts it.
 may_be_behind() {
     [ "$RESTART" = after-failover ] || has_lost_its_log || { [ "$RESTART" = never ] && [ "$(last_append_only)" != yes ]; }
@@ -215,8 +215,8 @@ settle_role() {
     )"
 }
 
-# Writes to the volume which stack, node and engine its data belongs to, with which limits it starts, and the index of the stack's addresses, which the volume's labels
-# have only as it was at first (read by topologies/provision/).
+# Records on the volume its stack, node, engine, limits and address index, for the checks in topologies/provision/.
+# The volume's labels cannot change, so they may be outdated.
 write_identity() {
     version=$("$(server_binary)" --version)
     version=${version#*v=}

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Start one server: settle its role, run it as a child, hand over before it stops or after it has crashed.
-# usage: start.sh NODE_DIRECTORY [tls] (holds node.env; what all nodes of a kind share stands beside it; read-only)
+# usage: start.sh NODE_DIRECTORY [tls] (holds node.env; files that nodes share are in a folder beside it; read-only)
 set -u
 config=$1 TLS=${2:-}
 scripts=${0%/*}
@@ -94,7 +94,7 @@ if [ -n "$stopping" ]; then
 elif [ "$KIND" != sentinel ]; then
     stopping=yes # there is no server left to hand over
     fail_over_after_crash
-    [ "$status" -ne 1 ] || set_aside_damaged_files # how a server ends that cannot load its data
+    [ "$status" -ne 1 ] || set_aside_damaged_files # a server that cannot load its data exits with 1
 fi
 # Its data lives on in the nodes that stayed, and must not come back when the stack grows again.
 [ -z "$left" ] || { rm -rf "${DATA:?}"/* && say "left the stack; the volume is empty"; }
