@@ -1,8 +1,9 @@
 """Time without writes, and lost writes, when only the process of a primary is killed; next to plain servers."""
 
 import itertools
+import statistics
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack
 from dataclasses import dataclass
@@ -22,9 +23,12 @@ SIDES: dict[str, Callable[[Mapping[str, Any]], AbstractContextManager[Target]]] 
 TARGET_SECONDS = {"cluster": 0.5, "sentinel": 1.0}
 MORE_WITH_DATA_SECONDS = 0.5
 CRASHES = 10
+TINY = "tiny data"
 ROUND_SECONDS = 12
 """Crashes that follow each other faster count as a crash loop, for Docker and for our nodes."""
 KEYS, BATCH = 6_000_000, 1000
+LARGE_KEYS, LARGE_BYTES = 21_000, 98_000
+"""These bring the shard from 1 GB to 3 GB. They are zeros, which a plain server loads faster than real data."""
 FILL = """
 local words, value = {}, string.rep('x', 80)
 for i = 1, ARGV[1] do words[2 * i - 1], words[2 * i] = KEYS[1] .. i, value end
@@ -70,45 +74,56 @@ class Writer:
 
 
 def compare(rounds: int, scale: float) -> list[Comparison]:
-    """At least ten crashes with tiny data, then one with six million keys in the shard."""
-    return [found for name, version in ENGINES for found in _compare(name, version, max(rounds, CRASHES), round(KEYS * scale))]
+    """Crash a primary at least ten times with tiny data, then `rounds` times with 1 GB and with 3 GB in its shard."""
+    rows = []
+    for engine, version in ENGINES:
+        fields = {"engine": {"name": engine, "version": version}, "memory": {"maxmemory": f"{256 + 3500 * scale:.0f}mb"}}
+        crashes = _measure(fields, rounds, scale)
+        for topology, seconds in TARGET_SECONDS.items():
+            ours, plain = (crashes[topology, side] for side in SIDES)
+            with_data = round(statistics.median(crash[0].seconds for crash in ours[TINY]) + MORE_WITH_DATA_SECONDS, 2)
+            for data in ours:
+                target = seconds if data == TINY else with_data
+                rows += _rows(f"{engine} {version}, {topology}, {data}", ours[data], plain[data], target)
+    return rows
 
 
-def _compare(engine: str, version: str, rounds: int, keys: int) -> list[Comparison]:
-    fields = {"engine": {"name": engine, "version": version}, "memory": {"maxmemory": f"{256 + keys // 5000}mb"}}
+def _measure(fields: Mapping[str, Any], rounds: int, scale: float) -> dict[tuple[str, str], dict[str, list[Crash]]]:
+    """Return the crashes by topology and side, and then by the amount of data."""
     with ExitStack() as held:
         lives = {(topology, side): held.enter_context(ExitStack()) for topology in TARGET_SECONDS for side in SIDES}
         targets = {case: life.enter_context(SIDES[case[1]]({"topology": case[0], **fields})) for case, life in lives.items()}
-        tiny: dict[tuple[str, str], list[Crash]] = {case: [] for case in targets}
-        large = {}
-        for _ in range(rounds):
-            next_round = time.monotonic() + ROUND_SECONDS
+        crashes: dict[tuple[str, str], dict[str, list[Crash]]] = {case: {TINY: []} for case in targets}
+        for _ in _paced(max(rounds, CRASHES)):
             for case, target in targets.items():
-                tiny[case].append(_crash(target))
+                crashes[case][TINY].append(_crash(target))
                 _await_replicas(target)
-            time.sleep(max(0, next_round - time.monotonic()))
         for case, target in targets.items():
             with lives[case]:  # removed at once, so that its recovery does not slow down the next one
-                _fill(target, keys)
-                large[case] = [_crash(target)]
-    return [
-        found
-        for data, crashes, more in (("tiny data", tiny, 0), (f"{keys:,} keys", large, MORE_WITH_DATA_SECONDS))
-        for topology, seconds in TARGET_SECONDS.items()
-        for found in _rows(
-            f"{engine} {version}, {topology}, {data}", crashes[topology, "ours"], crashes[topology, "plain"], seconds + more
-        )
-    ]
+                for gigabytes, fill, keys in ((1, _add_small_keys, KEYS), (3, _add_large_keys, LARGE_KEYS)):
+                    _await_replicas(target)
+                    fill(target, round(keys * scale))
+                    crashes[case][f"{gigabytes * scale:g} GB"] = [_crash(target) for _ in _paced(rounds)]
+    return crashes
+
+
+def _paced(rounds: int) -> Iterator[None]:
+    for _ in range(rounds):
+        next_round = time.monotonic() + ROUND_SECONDS
+        yield
+        time.sleep(max(0, next_round - time.monotonic()))
 
 
 def _rows(name: str, ours: Sequence[Crash], plain: Sequence[Crash], target: float) -> list[Comparison]:
     clients = dict(zip(("ours", "ours through the endpoint"), zip(*ours, strict=True), strict=False))
-    rows = []
-    for client, outages in (clients | {"plain": tuple(crash[0] for crash in plain)}).items():
-        seconds, lost = tuple(outage.seconds for outage in outages), tuple(outage.lost for outage in outages)
-        rows.append(Comparison(f"{name}, {client}: no writes", "s", seconds, target=target if client in clients else None))
-        rows.append(Comparison(f"{name}, {client}: lost", "writes", lost))
-    return rows
+    everyone = clients | {"plain": tuple(crash[0] for crash in plain)}
+    seconds = {client: tuple(outage.seconds for outage in outages) for client, outages in everyone.items()}
+    lost = {client: tuple(outage.lost for outage in outages) for client, outages in everyone.items()}
+    return [
+        Comparison(f"{name}: no writes, next to plain servers", "s", seconds["ours"], seconds["plain"]),
+        *(Comparison(f"{name}, {client}: no writes", "s", seconds[client], target=target) for client in clients),
+        *(Comparison(f"{name}, {client}: lost", "writes", lost[client]) for client in everyone),
+    ]
 
 
 def _crash(target: Target) -> Crash:
@@ -154,9 +169,15 @@ def _await_replicas(target: Target) -> None:
     wait_until("replicas in sync", problem, WAIT_SECONDS)
 
 
-def _fill(target: Target, keys: int) -> None:
+def _add_small_keys(target: Target, keys: int) -> None:
     with target.connect(target.primary(), seconds=WAIT_SECONDS) as client:
         for batch in range(keys // BATCH):
             client.eval(FILL, 1, f"{TAG}:{batch}:", BATCH)
             if batch % 100 == 0:
                 client.wait(target.replicas, 0)
+
+
+def _add_large_keys(target: Target, keys: int) -> None:
+    with target.connect(target.primary(), seconds=WAIT_SECONDS) as client:
+        for number in range(keys):
+            client.setrange(f"{TAG}:large:{number}", LARGE_BYTES, "x")
