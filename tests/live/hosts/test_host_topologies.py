@@ -1,5 +1,6 @@
 """On three Docker hosts, every topology changes its shape under load, and survives the loss of a host as it promises."""
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
@@ -9,6 +10,8 @@ import pytest
 from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, MOST_LOST, SPEC, Machines, stack_on
 from tests.live.harness import Stack
 from tests.live.ledger import Load, fill, lost
+from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.process import FIND_SERVER
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
 from topologies.stack.inventory import Access, NodeEntry
@@ -82,6 +85,21 @@ def test_sentinels_replace_the_primary_of_a_lost_host(up: BringUp, machines: Mac
             stack.script("up").ok()  # Docker does not always start all containers of a host
             stack.wait_healthy(access, BACK_SECONDS)
         assert len(lost(access, load.ledger)) <= MOST_LOST
+
+
+@pytest.mark.parametrize("topology", ["sentinel", "cluster"])
+def test_a_replica_on_another_host_takes_over_from_a_crashed_process(up: BringUp, topology: str) -> None:
+    with up({**COMMON, "topology": topology}) as stack, Load(access := stack.access(), "crash") as load:
+        load.wait_for(200)
+        primary = access.inventory.node(next(node.name for node in observe(access).nodes if node.is_primary))
+        container = StackContainers(access.inventory).of(primary)
+        container.exec_run(["sh", "-c", f"kill -KILL $({FIND_SERVER})"])
+        stack.wait_promoted(access, primary.name, FAILOVER_SECONDS)
+        stack.wait_healthy(access, BACK_SECONDS)
+        said = container.logs().decode()
+        assert re.search(r"the server crashed: \S+ took over", said), said
+        assert "leaving the failover" not in said
+        load.wait_for(len(load.ledger.acknowledged) + 200)
 
 
 def test_the_only_copy_on_a_forgotten_host_can_be_used_again(up: BringUp, machines: Machines) -> None:

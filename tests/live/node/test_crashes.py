@@ -14,6 +14,8 @@ from tests.live.faults import kill_servers, server_process
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.converge.converge import converge
+from topologies.errors import Unreachable
+from topologies.spec.failure_policy import EVERYSEC
 from topologies.switchover import switchover
 from topologies.testing import sandbox
 
@@ -162,6 +164,35 @@ def test_a_primary_without_files_does_not_empty_its_replicas(create, topology):
     stack = create(topology, persistence="none", tls="required", engine={"name": "valkey", "version": "9.1"})
     assert is_immediate(crash(stack, stack.writer()))
     stack.check()
+
+
+def test_the_oom_killer_leaves_the_start_script_alive(create):
+    """redis issue 509."""
+    stack = create("sentinel")
+    stack.stack.container(first := stack.writer()).update(mem_limit="100m", memswap_limit="100m")
+    with stack.crashing(first) as said, pytest.raises(Unreachable):
+        stack.ask(first, "EVAL", "local all = {} for i = 1, 400 do all[i] = i .. ARGV[1] end", 0, "x" * 1_000_000)
+    assert is_immediate(*said)
+    assert stack.writer() != first
+    stack.check()
+
+
+def test_a_crashed_node_does_not_take_the_role_back_while_its_successor_is_down(create):
+    """redis issue 12570."""
+    stack = create("sentinel", replicas=1, sentinel={"down_after_seconds": 2, "failover_timeout_seconds": 3})
+    first = stack.writer()
+    assert is_immediate(crash(stack, first))
+    stack.kill(first)
+    assert stack.write("only-on-the-successor")
+    time.sleep(EVERYSEC)
+    with stack.crashing(second := stack.writer()):
+        stack.kill(second)
+        stack.start(first)
+        time.sleep(8)  # longer than a failover takes
+        assert stack.primaries() == []
+        stack.start(second)
+    stack.check()
+    assert stack.unserved() == set()
 
 
 def test_a_running_node_follows_the_setting(create):

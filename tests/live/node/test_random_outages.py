@@ -5,9 +5,11 @@ import time
 
 import pytest
 
+from tests.live.faults import kill_servers
 from tests.live.ledger import wait_until_durable
 from tests.live.outages import SPECS, Outages
 from tests.live.sandboxes import running_stack
+from tests.waiting import wait_until
 from topologies.data.data_files import find_data_files
 from topologies.switchover import switchover
 
@@ -28,6 +30,16 @@ def outages(shared):
     shared.reset()
     yield shared
     print(shared.logs())
+
+
+@pytest.fixture
+def failover_on_crash(outages):
+    """Turn it on in spite of `fsync: always`, which these tests need to account for every write."""
+    for name in outages.data_nodes:
+        outages.run(name, "rm -f /data/last-crash")
+    outages.edit_volume(outages.data_nodes[0], "/config", "sed -i /FAILOVER_ON_CRASH/s/no/yes/ node-*/node.env")
+    yield
+    outages.edit_volume(outages.data_nodes[0], "/config", "sed -i /FAILOVER_ON_CRASH/s/yes/no/ node-*/node.env")
 
 
 def take_nodes_away(outages: Outages, chance: random.Random, seed: int) -> None:
@@ -80,8 +92,31 @@ def test_every_confirmed_write_is_served_or_kept(outages: Outages, seed: int, tm
     bring_nodes_back(outages, chance, seed)
     if outages.inventory.topology == "replication":
         choose_between_two_primaries(outages, chance)
-    outages.settle()
+    assert_served_or_kept(outages, on_all_nodes, tmp_path)
 
+
+@pytest.mark.full
+@pytest.mark.usefixtures("failover_on_crash")
+@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("shared", ["sentinel", "cluster"], indirect=True)
+def test_an_outage_in_the_middle_of_a_failover_on_crash(outages: Outages, seed: int, tmp_path) -> None:
+    chance = random.Random(f"crash-{outages.inventory.topology}-{seed}")  # noqa: S311 - repeatable on purpose
+    on_all_nodes = outages.write(f"crash-{seed}-healthy")
+    wait_until_durable(outages.access)
+    primary = chance.choice(outages.primaries())
+    wait_until("a health check", lambda: outages.run(primary, "[ -s /data/last-offset ] || echo none"), 30, 0.5)
+
+    kill_servers(outages.stack, [outages.inventory.node(primary)])
+    time.sleep(chance.uniform(0, 0.4))
+    outages.kill(primary)
+    outages.write(f"crash-{seed}-without-{primary}")
+    outages.kill(*outages.nodes)
+    bring_nodes_back(outages, chance, seed + len(SEEDS))
+    assert_served_or_kept(outages, on_all_nodes, tmp_path)
+
+
+def assert_served_or_kept(outages: Outages, on_all_nodes: set[str], tmp_path) -> None:
+    outages.settle()
     unserved = outages.unserved()
     print(f"{len(outages.confirmed)} writes confirmed, {len(unserved)} not served: {sorted(unserved)[::30]}")
     assert not unserved & on_all_nodes

@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 
 from tests.conftest import FIGURE
+from tests.live.crashes import Crashes
+from tests.live.faults import kill_servers
 from tests.live.harness import ROOT, build_image, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
 from tests.live.programs import Program, own_backend, removed_at_the_end
@@ -86,6 +88,20 @@ def test_no_node_is_replaced(
         stack.up().ok()
         stack.wait_healthy(stack.access(), 60)
         assert lost(stack.access(), load.ledger) == []
+
+
+@pytest.mark.parametrize(("version", "topology"), [("0.3", "sentinel"), ("0.3", "cluster")])
+def test_running_nodes_get_the_failover_on_crash(topology, release, tmp_path, pytestconfig):
+    with throw_away_stack("release-crash", release / "configs" / f"{topology}.yaml", tmp_path, pytestconfig) as stack:
+        up_with(release, stack)
+        stack.up().ok()
+        with Crashes(stack).under_load() as crashes:
+            first = crashes.writer()
+            wait_until("a health check", lambda: crashes.run(first, "[ -s /data/last-offset ] || echo none"), 30, 0.5)
+            with crashes.crashing(first):
+                kill_servers(stack, [crashes.inventory.node(first)])
+            assert crashes.writer() != first, crashes.logs()
+            crashes.check()
 
 
 def command_of(release: Path, shell: Program, *options: str) -> Callable[..., str]:
