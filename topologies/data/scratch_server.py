@@ -1,6 +1,7 @@
 """A temporary server, apart from every stack, that loads a snapshot: to read its digest, or to copy its keys elsewhere.
 
-It runs in a container of the node image, reachable on loopback only, with a password that nobody else knows.
+It runs in a container of the node image, reachable on loopback only, with a password that nobody else knows. On a remote
+Docker engine it is reached through a tunnel.
 
 The server is configured as a replica of a primary that does not exist, because replicas do not delete what expires. What it
 loaded therefore stays exactly as it is while it is read.
@@ -37,6 +38,7 @@ from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.remote_engine import is_engine_remote, tunnel
 from topologies.servers.connect import is_redis_at, open_client, take_connection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import uncovered
@@ -64,6 +66,8 @@ DUMP_SECONDS = 600.0
 """DUMP takes longer than in proportion: 40 s for a key of 300 MB on a busy machine."""
 POLL_SECONDS = 0.05
 DIRECT_SECONDS = 0.5
+TUNNEL_SECONDS = 15.0
+"""The first reply through a tunnel waits for `docker exec`, and perhaps for several ssh logins."""
 YIELD = "chrt --batch --sched-runtime 100000000 --pid 0 $$ >/dev/null 2>&1 || true\n"
 """With a long time slice, nodes that wake up interrupt this server. Where that cannot be asked for, they wait a little longer."""
 FIRST_TO_BE_KILLED = 1000
@@ -187,7 +191,8 @@ def scratch_server(
     except DockerException as error:
         engine.close()
         raise Unreachable(f"no scratch server can be made: {error}") from None
-    try:
+    with contextlib.closing(engine), contextlib.ExitStack() as held:
+        held.callback(remove_container, container)
         if container.status == "running":
             report("found loaded already")
             settings = _read_settings(container)
@@ -196,16 +201,14 @@ def scratch_server(
             text = "".join(f"{name} {value}\n" for name, value in settings.items())
             container.put_archive("/", pack_folder(FOLDER, SETTINGS, text.encode(), content))
             container.start()
-        scratch = _await_loaded(container, settings, content, report)
+        tunnel_port = held.enter_context(tunnel(str(container.name), PORT)) if is_engine_remote() else None
+        scratch = _await_loaded(container, settings, content, report, tunnel_port)
         if content is not None:
             require_no_failed_commands(container, content)
         if isinstance(content, FilesOnVolume) and content.slots:
             with contextlib.closing(scratch.connect(DUMP_SECONDS)) as session:
                 session.ask(*delete_command(uncovered([content.slots])))
         yield scratch
-    finally:
-        remove_container(container)
-        engine.close()
 
 
 def _create(engine: docker.DockerClient, stack: str, purpose: str, image: str, script: str, content: Content | None) -> Container:
@@ -295,7 +298,11 @@ def _settings(password: str, content: Content | None) -> dict[str, str]:
 
 
 def _await_loaded(
-    container: Container, settings: Mapping[str, str], content: Content | None, report: Callable[[str], None]
+    container: Container,
+    settings: Mapping[str, str],
+    content: Content | None,
+    report: Callable[[str], None],
+    tunnel_port: int | None,
 ) -> ScratchServer:
     """Wait until the server has loaded its content and answers."""
     wait = Wait(f"scratch server {container.name}", START_SECONDS, POLL_SECONDS)
@@ -307,14 +314,14 @@ def _await_loaded(
             raise explain_exit(container, content)
         binding = (container.attrs["NetworkSettings"]["Ports"] or {}).get(f"{PORT}/tcp")
         if binding and server is None:
-            port, notes_database = int(binding[0]["HostPort"]), int(settings["databases"]) - 1
+            port, notes_database = tunnel_port or int(binding[0]["HostPort"]), int(settings["databases"]) - 1
             server = ScratchServer(str(container.name), "127.0.0.1", port, notes_database, settings["requirepass"])
         if server is not None:
             try:
-                with server.client(2.0) as client:
+                with server.client(TUNNEL_SECONDS if tunnel_port else 2.0) as client:
                     info: Any = client.info("persistence")
                 if not info["loading"]:
-                    return by_shortest_way(server, container, PORT)
+                    return server if tunnel_port else by_shortest_way(server, container, PORT)
                 wait.restart()
                 problem = f"loading, {info.get('loading_loaded_perc', '?')} % done"
                 report(problem)

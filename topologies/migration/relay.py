@@ -28,6 +28,7 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.node_images import engine_for
+from topologies.hosts.remote_engine import require_local_engine
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_facts import VECTOR_SETS
@@ -235,6 +236,7 @@ def relay_engine(source: Source, engine: Engine) -> Engine:
 
 def start_relays(stack: str, purpose: str, engine: Engine | str, source: Source) -> list[Relay]:
     """A relay for each primary of the source; removes those of earlier migrations of `stack`."""
+    require_local_engine("a migration")
     remove_relays(stack, purpose)
     client = docker_client(LOCAL_HOST)
     image, command = image_and_command(engine, f"/{FOLDER}/{SETTINGS}")

@@ -1,17 +1,15 @@
 """Starts a sandbox. It imports little, so that the containers start early."""
 
 import logging
-import socket
 import tempfile
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
-from ipaddress import ip_address
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts.docker_client import SSH, address_of, docker_client, is_local
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.remote_engine import require_local_engine
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.testing.specs import SpecSource, is_file, sandbox_spec
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
@@ -39,7 +37,7 @@ def sandbox(spec: SpecSource = None, /, **fields: Any) -> Iterator["Sandbox"]:
     """
     source = fields.pop("spec", spec)
     data = sandbox_spec(source, fields)
-    _require_local_engine()
+    require_local_engine("a sandbox", DockerUnavailable)
     _remove_abandoned()
     with throwaway_stack(data, all_rights=not is_file(source)) as stack:
         from topologies.testing.running import Sandbox  # noqa: PLC0415 - loads the Redis client
@@ -56,20 +54,6 @@ def sandbox(spec: SpecSource = None, /, **fields: Any) -> Iterator["Sandbox"]:
 
 def _ca_file(name: str) -> Path:
     return Path(tempfile.gettempdir()) / f"redis-{name}-ca.crt"
-
-
-def _require_local_engine() -> None:
-    """Raise DockerUnavailable for a remote Docker engine.
-
-    Ports are published on the engine's loopback address. On this machine, the same ports may belong to a real stack.
-    """
-    address = address_of()
-    if is_local(address):
-        return
-    with suppress(OSError, ValueError):
-        if not address.startswith(SSH) and ip_address(socket.gethostbyname(urlsplit(address).hostname or "")).is_loopback:
-            return
-    raise DockerUnavailable(f"a sandbox needs Docker on this machine, but DOCKER_HOST is {address}; unset it, or test there")
 
 
 def _remove_abandoned() -> None:

@@ -21,6 +21,7 @@ from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.engine_choice import with_engine
 from topologies.hosts.images.provide import provide_image
 from topologies.hosts.node_description import node_description
+from topologies.hosts.remote_engine import require_local_engine
 from topologies.plan import outputs
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, shared_files, stack_files
@@ -81,6 +82,7 @@ def throwaway_stack(
 
     Raises InvalidInput for the spec, and other ToolkitErrors.
     """
+    require_local_engine(f"a {purpose}")
     name = new_name(for_stack, purpose)
     checked = spec_from_data(isolated(spec), f"the spec of this {purpose}", name)
     labels = owned_objects.labels(purpose, for_stack or name)

@@ -17,6 +17,7 @@ from topologies.backup.stack_backups import StackBackups
 from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.remote_engine import require_local_engine
 from topologies.monitoring.operations import noted
 from topologies.progress import Report
 from topologies.servers.application_client import application_client
@@ -57,6 +58,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     The temporary stack is made from `spec`, as an inventory has it, or from the one in the backup. Raises CheckFailed when the
     restore fails, or takes longer than `backup.objectives.rto_seconds`, Busy while another rehearsal of the stack runs.
     """
+    require_local_engine("a rehearsal")  # a later refusal would be recorded as a failure of the backup
     manifest = run_job(backups, Show(backup))
 
     engine = backups.access.inventory.engine if spec and backups.access else None

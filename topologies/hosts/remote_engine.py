@@ -1,0 +1,68 @@
+"""Reaches a server in a container when the Docker engine runs on another machine.
+
+Temporary servers publish their ports on the loopback address of the engine's machine, because they have no TLS. A tunnel through
+`docker exec` needs no open port there, and is as well protected as the connection to the engine.
+"""
+
+import logging
+import socket
+import socketserver
+import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from topologies.errors import Unreachable
+from topologies.hosts.docker_cli import docker_command
+from topologies.hosts.docker_client import SSH, address_of, is_local
+
+log = logging.getLogger(__name__)
+
+POLL_SECONDS = 0.05
+CONNECT = """
+command -v bash >/dev/null || exec nc 127.0.0.1 "$0"
+exec bash -c 'exec 3<>"/dev/tcp/127.0.0.1/$0" || exit; cat <&0 >&3 & cat <&3 & wait -n; kill $(jobs -p) 2>/dev/null' "$0"
+"""
+"""Connects stdin and stdout to the port $0, until either side closes. Debian images have bash, and Alpine images have nc."""
+
+
+def is_engine_remote() -> bool:
+    """Whether 127.0.0.1 means another machine to the chosen engine than to this process."""
+    address = address_of()
+    if is_local(address):
+        return False
+    try:
+        return address.startswith(SSH) or not ip_address(socket.gethostbyname(urlsplit(address).hostname or "")).is_loopback
+    except (OSError, ValueError):  # the name does not resolve, which the first request to the engine reports
+        return True
+
+
+def require_local_engine(subject: str, error: type[Unreachable] = Unreachable) -> None:
+    """Refuse work that connects to the engine's loopback ports. On this machine, the same ports may belong to a real stack."""
+    if is_engine_remote():
+        raise error(f"{subject} needs Docker on this machine, but DOCKER_HOST is {address_of()}; unset it, or run it there")
+
+
+@contextmanager
+def tunnel(container: str, port: int) -> Iterator[int]:
+    """Yield a port on this machine's loopback address that leads to `port` in the container."""
+    command = [*docker_command(), "exec", "--interactive", container, "sh", "-c", CONNECT, str(port)]
+
+    class Connection(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            ended = subprocess.run(
+                command, stdin=self.request, stdout=self.request, stderr=subprocess.PIPE, start_new_session=True, check=False
+            )
+            if ended.stderr:
+                log.info("the tunnel to %s ended: %s", container, ended.stderr.decode(errors="replace").strip())
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Connection) as server:
+        server.daemon_threads = True
+        threading.Thread(target=server.serve_forever, args=(POLL_SECONDS,), daemon=True).start()
+        try:
+            yield server.server_address[1]
+        finally:
+            server.shutdown()
