@@ -13,15 +13,16 @@ instead, with the data that it holds now.
 """
 
 import time
+from contextlib import closing
 from typing import Annotated, Any
 
 import typer
 
 from topologies.backup.job.protocol import Show
-from topologies.backup.job.run_job import run_job
+from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.manifest import Manifest, gaps
-from topologies.backup.restore.by_files import FileRestoreResult, Proof
+from topologies.backup.restore.by_files import FileRestoreResult, Proof, choose_backup
 from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.digest_check import not_compared
 from topologies.backup.restore.into_running_stack import abandon, restore
@@ -95,13 +96,15 @@ def main(
         target = current_access(receiver)
         if shards is not None:
             require_shards(target.inventory, shards)
-        manifest = run_job(backups, Show(backup, to_restore=True))
-        if rebuild_first:
-            require_restorable(manifest, target.inventory)
-            made = rebuild(target, manifest)
-            make_console(stderr=True).print(made or "no node is missing")
         proof: Proof = "none" if open_early else "digest" if compare_digest else "files"
-        _restore_into_running(backups, target, manifest, replace, proof, shard, as_json)
+        report = make_console(stderr=True).print
+        with closing(JobContainer()) as job:
+            manifest = choose_backup(backups, target, backup, job)
+            if rebuild_first:
+                require_restorable(manifest, target.inventory)
+                report(rebuild(target, manifest) or "no node is missing")
+            done = restore(backups, target, manifest, replace, report, proof, shard, job=job)
+        _print_result(done, target, manifest, as_json)
 
 
 GOES_WITH: dict[str, set[str]] = {
@@ -127,10 +130,7 @@ def _abandon(stack: Stack, as_json: bool) -> None:
         make_console().print(f"stack {stack}: {', '.join(opened)} opened" if opened else f"stack {stack} is not closed")
 
 
-def _restore_into_running(
-    backups: StackBackups, target: Access, manifest: Manifest, replace: bool, proof: Proof, shard: int | None, as_json: bool
-) -> None:
-    done = restore(backups, target, manifest, replace, make_console(stderr=True).print, proof, shard)
+def _print_result(done: FileRestoreResult | CopyResult, target: Access, manifest: Manifest, as_json: bool) -> None:
     if isinstance(done, CopyResult):
         if as_json:
             named = {"backup": manifest.id, "stack": target.inventory.stack}

@@ -1,4 +1,4 @@
-"""The main program of a backup job: reads one request from standard input, and answers as `protocol.py` says.
+"""The main program of a backup job: reads its request from standard input, and answers as `protocol.py` says.
 
 One job at a time changes the repository. The kernel releases its lock when the job ends, however it ends.
 """
@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
+from queue import SimpleQueue
 from typing import Any
 
 from topologies.backup.docker_objects import FILES
@@ -58,6 +59,7 @@ END_SECONDS = 5.0
 HEARTBEAT_SECONDS = 10.0
 _CONFIRMED = threading.Event()
 """Set when the caller confirms the second half of the job."""
+_NEXT_REQUESTS = SimpleQueue[bytes]()
 _OUTPUT = threading.Lock()
 
 
@@ -160,6 +162,10 @@ def _summary(job: JobContext, entry: BackupEntry) -> BackupSummary:
 
 def do_show(job: JobContext, request: protocol.Show) -> Manifest:
     return job.found(request.backup, request.to_restore)
+
+
+def do_choose(job: JobContext, request: protocol.Choose) -> Manifest:
+    return job.found(request.backup, to_restore=True)
 
 
 def do_exchange(job: JobContext, request: protocol.Exchange) -> dict[str, str]:
@@ -273,6 +279,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.Create: do_create,
     protocol.ListBackups: do_list,
     protocol.Show: do_show,
+    protocol.Choose: do_choose,
     protocol.Verify: maintenance.verify,
     protocol.Check: maintenance.check,
     protocol.Prune: maintenance.prune,
@@ -290,7 +297,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
 
 
 def main() -> None:
-    """Carry out one request. Ends early when standard input ends, because the caller is gone."""
+    """Carry out the caller's requests. Ends early when standard input ends, because the caller is gone."""
     gc.freeze()  # else the end of the process, for which the caller waits, visits all that was imported
     setup = JobSetup.model_validate_json(sys.stdin.buffer.readline())
     request = protocol.decode(sys.stdin.buffer.readline(), Request)
@@ -299,8 +306,12 @@ def main() -> None:
     threading.Thread(target=_send_heartbeats, daemon=True).start()
     try:
         job = JobContext(setup, BackupHome(), lambda text: _send(Line(text)), _send)
-        with job_is_alive(job.home) if request.locks_repository else contextlib.nullcontext():
-            _send(Done(HANDLERS[type(request)](job, request)))
+        while True:
+            with job_is_alive(job.home) if request.locks_repository else contextlib.nullcontext():
+                _send(Done(HANDLERS[type(request)](job, request)))
+            if request.is_last:
+                return
+            request = protocol.decode(_NEXT_REQUESTS.get(), Request)
     except ToolkitError as error:
         _send(Failed(str(error), int(error.exit_code)))
     except KeyboardInterrupt:
@@ -328,6 +339,10 @@ def _send_heartbeats() -> None:
 
 
 def _follow_stdin() -> None:
-    while os.read(sys.stdin.fileno(), 1 << 16):
-        _CONFIRMED.set()
+    # Unbuffered: Python aborts at its exit if a daemon thread holds the lock of stdin's buffer.
+    for line in os.fdopen(sys.stdin.fileno(), "rb", buffering=0, closefd=False):
+        if line == protocol.GO_ON:
+            _CONFIRMED.set()
+        else:
+            _NEXT_REQUESTS.put(line)
     os.kill(os.getpid(), signal.SIGTERM)

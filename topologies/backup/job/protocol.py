@@ -1,7 +1,7 @@
 """What a caller and a backup job in a container say to each other, as one line of JSON each.
 
 The caller sends the code, a `JobSetup` and one `Request`. The job answers with `Message`s and ends with `Done` or `Failed`.
-Both sides always run the same release.
+Only after `Choose` does it wait for another request. Both sides always run the same release.
 """
 
 import json
@@ -18,6 +18,9 @@ from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Inventory
 
 R = TypeVar("R")
+
+GO_ON = b"go on\n"
+"""The caller's answer to `Prepared`."""
 
 
 class JobSetup(BaseModel):
@@ -45,6 +48,8 @@ class Request(Generic[R]):
     """Runs at low CPU priority. Somebody waits for the others, above all for a restore."""
     locks_repository: ClassVar[bool] = False
     reads_nodes: ClassVar[bool] = False
+    is_last: ClassVar[bool] = True
+    """The job ends after its answer."""
     operation: ClassVar[str] = ""
     """The name under which monitoring shows it while it runs."""
 
@@ -130,6 +135,14 @@ class Show(Request[Manifest]):
     backup: str
     to_restore: bool = False
     """Refuse a damaged backup."""
+
+
+@dataclass(frozen=True)
+class Choose(Request[Manifest]):
+    """Find an undamaged backup, then wait for the `Exchange` that restores it."""
+
+    is_last = False
+    backup: str
 
 
 @dataclass(frozen=True)
@@ -284,7 +297,7 @@ class Heartbeat(Message):
 
 @dataclass(frozen=True)
 class Prepared(Message):
-    """The job changes nothing until the caller answers with a line."""
+    """The job changes nothing until the caller answers with GO_ON."""
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,6 @@ import signal
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
-from functools import partial
 from typing import Any, TypeVar
 
 from pydantic import TypeAdapter
@@ -26,6 +25,7 @@ from topologies.backup.docker_objects import (
 )
 from topologies.backup.job.priority import LOW_SHARES, raised_when_starving
 from topologies.backup.job.protocol import (
+    GO_ON,
     Done,
     Failed,
     Line,
@@ -73,6 +73,51 @@ class JobFailed(ToolkitError):
         self.exit_code = ExitCode(code)
 
 
+class JobContainer:
+    """The container of a job. It stays between two requests until it is closed, which saves starting a second one."""
+
+    def __init__(self) -> None:
+        self._process: subprocess.Popen[bytes] | None = None
+        self._started_for: object = None
+
+    def ask(self, backups: StackBackups, request: Request[Any], handle: Callable[[Message], None]) -> Done:
+        """Send a request to the waiting job if that has the right mounts, network and setup; else start another."""
+        needs = (backups.setup(), job_description(backups, request, 0))
+        if needs != self._started_for:
+            self.close()
+        self._started_for = needs
+        with contextlib.ExitStack() as ending:
+            ending.callback(self.close)
+            answer = _converse(self._process, encode(request), handle) if self._process else self._run(backups, request, handle)
+            if not request.is_last:
+                ending.pop_all()
+            return answer
+
+    def close(self) -> None:
+        process, self._process = self._process, None
+        if process:
+            _end(process)
+
+    def _run(self, backups: StackBackups, request: Request[Any], handle: Callable[[Message], None]) -> Done:
+        with contextlib.closing(docker_client(LOCAL_HOST)) as client:
+            provide_image(client, CLIENT_IMAGE)
+        refusal = ""
+        for number in range(len(JOB_OCTETS)):
+            container = job_description(backups, request, number)
+            process = self._process = _start(run_command(container))
+            code = base64.b64encode(pack(JOB))  # packed while Docker starts the container
+            lines = b"\n".join((code, backups.setup().model_dump_json().encode(), encode(request)))
+            try:
+                with raised_when_starving(str(container.name)) if container.cpu_shares else contextlib.nullcontext():
+                    return _converse(process, lines, handle)
+            except _NotStarted as error:
+                self.close()
+                refusal = str(error)
+                if not any(word in refusal.lower() for word in TAKEN):
+                    break
+        raise Unreachable(_explain(refusal))
+
+
 def run_job(
     backups: StackBackups,
     request: Request[T],
@@ -81,10 +126,12 @@ def run_job(
     watch: Watch | None = None,
     on_prepared: Callable[[], None] = lambda: None,
     on_swapped: Callable[[], None] = lambda: None,
+    container: JobContainer | None = None,
 ) -> T:
     """Run one job and return its result. Raises JobFailed, or Unreachable when the job could not start.
 
-    Without `watch`, transfers are reported as lines. If `on_prepared` raises, the job changes nothing.
+    Without `watch`, transfers are reported as lines. If `on_prepared` raises, the job changes nothing. Requests that
+    share a job name the same `container`, which their caller closes.
     """
 
     def handle(message: Message) -> None:
@@ -100,12 +147,9 @@ def run_job(
             case Swapped():
                 on_swapped()
 
-    with contextlib.closing(docker_client(LOCAL_HOST)) as client:
-        provide_image(client, CLIENT_IMAGE)
-    lines = b"\n".join((base64.b64encode(pack(JOB)), backups.setup().model_dump_json().encode(), encode(request)))
     access = backups.access
     with noted(access.inventory, request.operation) if access and request.operation else contextlib.nullcontext():
-        answer = _run(partial(job_description, backups, request), lines, handle)
+        answer = (container or JobContainer()).ask(backups, request, handle)
     result: T = TypeAdapter(request.result_type()).validate_python(answer.result)
     return result
 
@@ -138,24 +182,7 @@ def job_description(backups: StackBackups, request: Request[Any], number: int) -
     )
 
 
-def _run(describe: Callable[[int], ContainerDescription], lines: bytes, handle: Callable[[Message], None]) -> Done:
-    refusal = ""
-    for number in range(len(JOB_OCTETS)):
-        container = describe(number)
-        process = _start(run_command(container))
-        try:
-            with raised_when_starving(str(container.name)) if container.cpu_shares else contextlib.nullcontext():
-                return _converse(process, lines, handle)
-        except _NotStarted as error:
-            refusal = str(error)
-            if not any(word in refusal.lower() for word in TAKEN):
-                break
-        finally:
-            _end(process)
-    raise Unreachable(_explain(refusal))
-
-
-class _NotStarted(Exception):
+class _NotStarted(Unreachable):
     """Docker did not start the container; the message is Docker's."""
 
 
@@ -179,7 +206,7 @@ def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable
             case Failed(text, code):
                 raise JobFailed(text, code)
             case Prepared():
-                _send(process, b"go on\n")
+                _send(process, GO_ON)
     output = process.stderr.read().decode(errors="replace").strip()
     if process.wait() == DOCKER_FAILED:
         raise _NotStarted(output)

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from dataclasses import replace as replace_fields
 from typing import Literal
 
-from topologies.backup.job.protocol import Exchange, WantedFile
-from topologies.backup.job.run_job import run_job
+from topologies.backup.job.protocol import Choose, Exchange, Show, WantedFile
+from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import (
     FilesDoNotFit,
@@ -40,6 +40,7 @@ from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined
 from topologies.health.observation import ClusterView, Observation, observe
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import DATA, Containers
+from topologies.hosts.stack_engines import StackEngines
 from topologies.monitoring.operations import noted
 from topologies.progress import Report
 from topologies.reshard.journal import discard_restored
@@ -87,13 +88,27 @@ class FileRestoreResult:
         return sum(self.keys.values())
 
 
+def choose_backup(backups: StackBackups, target: Access, name: str, job: JobContainer) -> Manifest:
+    """Find an undamaged backup. If a stack restores its own backup, `job` stays to exchange the files.
+
+    The job does not mount the volumes while a node is missing: Docker would create a missing volume, without our labels.
+    """
+    inventory = target.inventory
+    is_own = backups.access is not None and backups.access.inventory == inventory
+    if is_own and not inventory.is_on_hosts and not StackEngines(inventory).absent(inventory.data_nodes):
+        return run_job(_with_volumes(backups, target), Choose(name), container=job)
+    return run_job(backups, Show(name, to_restore=True))
+
+
 def restore_by_files(
     backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report = lambda _: None,
-    proof: Proof = "files", shard: int | None = None, within_up: bool = False,
+    proof: Proof = "files", shard: int | None = None, within_up: bool = False, job: JobContainer | None = None,
 ) -> FileRestoreResult:  # fmt: skip
     """Restore `manifest` (from the repository of `backups`) into the running stack of `access`; see the module.
 
-    With `shard`, only that shard of the stack is restored, and the others go on serving. `within_up`: `pulumi up` restores.
+    With `shard`, only that shard of the stack is restored, and the others go on serving. `within_up` says that the caller is
+    `pulumi up`. `job` is the container that `choose_backup` was given.
+
     Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
     backup does not fit or is damaged, Busy while a conflicting command runs.
     """
@@ -104,11 +119,12 @@ def restore_by_files(
         noted(access.inventory, "restore"),
         telling_what_stays_closed(access, report),
     ):
-        return _restore(backups, access, manifest, replace, report, proof, shard)
+        return _restore(backups, access, manifest, replace, report, proof, shard, job)
 
 
 def _restore(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof, shard: int | None
+    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof, shard: int | None,
+    job: JobContainer | None,
 ) -> FileRestoreResult:  # fmt: skip
     began = time.monotonic()
     inventory, containers = access.inventory, Containers(access.inventory)
@@ -137,7 +153,9 @@ def _restore(
 
     wanted, aof = [WantedFile.of(name, record) for name, record in files.items()], _has_aof(inventory)
     exchange = Exchange(manifest.id, wanted, [node.name for node in replicas], aof)
-    stamps = run_job(_with_volumes(backups, access), exchange, report, on_prepared=stop_nodes, on_swapped=start_primaries)
+    stamps = run_job(
+        _with_volumes(backups, access), exchange, report, on_prepared=stop_nodes, on_swapped=start_primaries, container=job
+    )
     checked = _with_checked_files(containers, primaries, stamps)
     patience = ANSWER_SECONDS + max(one.bytes for one in files.values()) / SLOWEST_LOAD_BYTES_PER_SECOND
 

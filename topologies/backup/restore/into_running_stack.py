@@ -1,5 +1,6 @@
 """Restores a backup into a running stack: by exchanging files when the shards are the same, else key by key."""
 
+from topologies.backup.job.run_job import JobContainer
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_copy import restore_by_copy
 from topologies.backup.restore.by_files import FileRestoreResult, Proof, restore_by_files
@@ -17,16 +18,18 @@ from topologies.stack.stack import locks_of
 
 def restore(
     backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof = "files",
-    shard: int | None = None, within_up: bool = False,
+    shard: int | None = None, within_up: bool = False, job: JobContainer | None = None,
 ) -> FileRestoreResult | CopyResult:  # fmt: skip
     """Restore a backup into the running stack of `access`; for the options and errors see `restore_by_files`."""
     require_restorable(manifest, access.inventory)
     try:
-        return restore_by_files(backups, access, manifest, replace, report, proof, shard, within_up)
+        return restore_by_files(backups, access, manifest, replace, report, proof, shard, within_up, job)
     except FilesDoNotFit as error:
         if shard is not None:
             raise
         report(f"{error}: copying every key to the shard where it belongs")
+    if job:
+        job.close()  # a stack runs at most two jobs, and the copy starts its own
     return restore_by_copy(backups, access, manifest, replace, report, within_up)
 
 
