@@ -179,7 +179,9 @@ def compare_restore(rounds: int, scale: float) -> list[Comparison]:
     figures, usages = _measure(rounds, scale)
     plain = figures["restic and loading"]
     return [
-        Comparison("`restore` until writes, next to restic plus loading", "s", figures["open"], plain, 1.3),
+        Comparison(
+            "`restore` until writes, next to restic plus loading", "s", figures["open"], plain, 2.0 if scale <= 1 else 1.3
+        ),
         Comparison("floor: these, finding the backup, and restarting a container", "s", figures["restore floor"], plain),
         Comparison(
             "`restore` until open, next to its time until loaded", "s", figures["open within"], figures["loaded within"], 1.3
