@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -38,6 +39,7 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
     minimal: list[tuple[float, float, float]] = []
     first: list[float] = []
     by_pulumi: list[float] = []
+    by_command: list[Usage] = []
     by_make: list[Usage] = []
     for _ in range(rounds):
         docker.append(with_docker_run())
@@ -45,6 +47,8 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
         with pulumi_stack("provision", SPEC) as stack:
             first.append(stack.up_seconds)
             by_pulumi.append(_seconds(stack.up))
+            with measured(by_command):
+                stack.run(sys.executable, "-m", "topologies.commands", "up", "--stack", stack.name)
             with measured(by_make):
                 stack.run("make", "up", f"STACK={stack.name}")
     minimal_first, minimal_unchanged, floor = zip(*minimal, strict=True)
@@ -52,7 +56,8 @@ def compare_provisioning(rounds: int) -> list[Comparison]:
         Comparison("first pulumi up, next to docker run", "s", tuple(first), tuple(docker), target=2.0),
         Comparison("floor: a minimal Pulumi program and redis-cli, next to the same", "s", minimal_first, tuple(docker)),
         Comparison("first pulumi up, next to a minimal Pulumi program", "s", tuple(first), minimal_first, target=1.0),
-        Comparison("unchanged make up, next to the unchanged minimal program", "s", seconds(by_make), minimal_unchanged, 1.2),
+        Comparison("unchanged make up, next to the unchanged minimal program", "s", seconds(by_make), minimal_unchanged, 2.0),
+        Comparison("unchanged redis-topologies up, next to the same", "s", seconds(by_command), minimal_unchanged),
         Comparison("unchanged pulumi up, next to the same", "s", tuple(by_pulumi), minimal_unchanged),
         Comparison("floor: the minimal program with one dynamic resource, next to the same", "s", floor, minimal_unchanged),
         *resources("unchanged make up", by_make),

@@ -9,17 +9,19 @@ from bench.comparison import Comparison
 from bench.provisioning import SPEC
 from bench.pulumi_stack import pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
-from topologies.pulumi_cli.state_file import KEY_BYTES, KEY_ITERATIONS
+from topologies.pulumi_cli.state_key import KEY_BYTES, KEY_ITERATIONS
 from topologies.stack.inventory import Access
 
 QUICK_SECONDS, RATIO = 0.5, 3.0
 FLOOR = f"""
 import gc; gc.disable()
-import docker, redis, rich.table, typer, yaml
-from pydantic import BaseModel
+from threading import Thread
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.kdf.pbkdf2 import PBKDF2HMAC
-PBKDF2HMAC(hashes.SHA256(), {KEY_BYTES}, b"salt", {KEY_ITERATIONS}).derive(b"passphrase")
+Thread(target=PBKDF2HMAC(hashes.SHA256(), {KEY_BYTES}, b"salt", {KEY_ITERATIONS}).derive, args=[b"passphrase"]).start()
+import docker, redis, rich.table, typer, yaml
+from pydantic import BaseModel
+gc.freeze()
 """
 
 

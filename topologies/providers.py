@@ -4,6 +4,7 @@ Every stack's state refers to these classes, so their names and this module's pa
 Pulumi program loads this module too, and rarely needs the Redis client.
 """
 
+import atexit
 import gc
 import importlib
 import json
@@ -65,6 +66,7 @@ class CredentialsProvider(_Provider):
 def _load_early() -> None:
     """Preload the modules of later resources while Docker is busy. Importing the convergence takes most of a second."""
     gc.set_threshold(50_000)  # with the default, garbage collection takes a sixth of the import time
+    atexit.register(gc.freeze)  # skips the collection at exit, for which Pulumi would wait
     for module in ("topologies.hosts.copy_to_volume", "topologies.converge.scaling"):
         importlib.import_module(module)
 

@@ -18,6 +18,10 @@ def agent_container(stack: str) -> str:
     return f"redis-{stack}-backup-agent"
 
 
+def file_server_container(stack: str) -> str:
+    return f"redis-{stack}-file-server"
+
+
 def home_volume(stack: str) -> str:
     """The volume with the repository password and the job status."""
     return f"redis-{stack}-backup"

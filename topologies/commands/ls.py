@@ -8,7 +8,7 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.commands._command import JsonOption, make_console, print_json
-from topologies.commands.status import COLOURS, judge
+from topologies.commands._status import COLOURS, judge
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.health.observation import look
 from topologies.health.problem_types import StackState

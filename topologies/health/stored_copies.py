@@ -11,7 +11,8 @@ from topologies.health.observation import Observation
 from topologies.hosts.node_containers import DATA, Containers
 from topologies.stack.inventory import Inventory, NodeEntry
 
-_LIST_KEPT = f"du -skl {DATA}/kept/* 2>/dev/null || :"
+_KEPT = f"{DATA}/kept"
+_LIST_KEPT = f"du -skl {_KEPT}/* 2>/dev/null || :"
 """The folders of topologies/node/kept_files.sh. There may be none."""
 _WRITE_TIMES = f"stat -c %Y {DATA}/appendonlydir/*.aof 2>/dev/null || stat -c %Y {DATA}/dump.rdb 2>/dev/null || :"
 _AT_ONCE = 8
@@ -56,6 +57,8 @@ def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListi
 
     def list_on(node: NodeEntry) -> KeptListing:
         try:
+            if containers.lacks(node, _KEPT):
+                return KeptListing()
             rows = [line.split("\t", 1) for line in containers.run(node, _LIST_KEPT).splitlines()]
         except ToolkitError as error:
             return KeptListing(unknown=(str(error),))

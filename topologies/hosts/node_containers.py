@@ -6,6 +6,7 @@ A restart sends SIGTERM, so a primary hands over before it stops (topologies/nod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
+from http import HTTPStatus
 from typing import Any
 
 from docker.errors import APIError, NotFound
@@ -125,6 +126,12 @@ class Containers:
         if code != 0:
             raise CheckFailed(f"a step failed in {node.container}: {output or f'code {code}'}")
         return output
+
+    def lacks(self, node: NodeEntry, path: str) -> bool:
+        """Whether Docker reports that a path does not exist in a node. This starts no process, so it is far faster than `run`."""
+        api = self._engines.of(node).api
+        url = f"{api.base_url}/v{api.api_version}/containers/{node.container}/archive"
+        return bool(api.head(url, params={"path": path}, timeout=api.timeout).status_code == HTTPStatus.NOT_FOUND)
 
     def make_like(self, pattern: NodeEntry, node: NodeEntry, image: str, user: str, label: str) -> None:
         """Start a container for `node` with the limits, capabilities and mounts of `pattern`, and the given label.

@@ -1,6 +1,7 @@
 """The Pulumi program: configuration -> spec -> addresses -> plan -> checks against the engine -> resources -> outputs."""
 
 import asyncio
+import atexit
 import dataclasses
 import gc
 import os
@@ -91,7 +92,8 @@ class PlanRefused(Unreachable):
 
 def run() -> None:
     """Register the stack."""
-    gc.disable()  # short-lived process: skip garbage collection
+    gc.disable()  # the process is short-lived
+    atexit.register(gc.freeze)  # skips the collection at exit, for which Pulumi would wait
     stack, settings = pulumi.get_stack(), running_settings(pulumi.get_project())
     with problems_in_sentences():
         args = with_continuity(prepare(stack, settings), settings)

@@ -1,11 +1,14 @@
 """A stack in Pulumi's backend, and the Pulumi commands that work on one."""
 
 import getpass
+import importlib
 import json
 import os
 import shutil
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import cached_property
 from typing import IO, Any
 
@@ -73,6 +76,15 @@ class PulumiStack:
                 raise
         self.variables["PULUMI_CONFIG_PASSPHRASE"] = getpass.getpass("Enter your passphrase to unlock config/secrets: ")
         return self.state
+
+    @contextmanager
+    def deriving_key(self) -> Iterator[None]:
+        """Derive the key of a local state on another CPU while the block runs. Later reads find it cached."""
+        importlib.import_module("topologies.pulumi_cli.state_key")  # imports in two threads can deadlock
+        with ThreadPoolExecutor(1) as pool:
+            reading = pool.submit(self._from_file, with_secrets=True)
+            yield
+            reading.result()
 
     def forget(self) -> None:
         """Read outputs and state again when they are next needed."""

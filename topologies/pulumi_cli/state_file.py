@@ -6,9 +6,7 @@ errors included, the functions return None, and the caller asks Pulumi.
 
 import json
 import logging
-from base64 import b64decode
 from collections.abc import Callable, Mapping
-from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +15,6 @@ log = logging.getLogger(__name__)
 VERSION = 3
 SIGNATURE, SECRET = "4dabf18193072939515e22adb298388d", "1b47061264138c4ac30d75fd1eb44270"
 """The key by which Pulumi marks a special value, and its value in a secret."""
-KEY_BYTES, KEY_ITERATIONS = 32, 1_000_000
 STACK_TYPE = "pulumi:pulumi:Stack"
 
 State = dict[str, Any]
@@ -38,16 +35,16 @@ def read_state(backend: Path, project: str, stack: str) -> State | None:
 
 def decrypted(state: State, environment: Mapping[str, str], folder: Path) -> State | None:
     """What `pulumi stack export --show-secrets` prints, when it runs in `folder` with `environment`."""
-    from cryptography.exceptions import InvalidTag  # noqa: PLC0415 - not every command reads secrets
+    from topologies.pulumi_cli.state_key import decrypter  # noqa: PLC0415 - not every command reads secrets
 
     if not (state["deployment"] or {}).get("resources"):  # then Pulumi checks the passphrase by the stack's configuration
         return None
     try:
         _, salt, proof = state["deployment"]["secrets_providers"]["state"]["salt"].split(":", 2)
-        decrypt = _decrypter(_passphrase(environment, folder), salt)
+        decrypt = decrypter(_passphrase(environment, folder), salt)
         decrypt(proof)
         found: State = _with_plaintexts(state, decrypt)
-    except (OSError, ValueError, LookupError, InvalidTag) as error:
+    except (OSError, ValueError, LookupError) as error:
         log.debug("Pulumi has to decrypt the state: %s", type(error).__name__)
         return None
     return found
@@ -85,19 +82,3 @@ def _passphrase(environment: Mapping[str, str], folder: Path) -> bytes:
     if "PULUMI_CONFIG_PASSPHRASE" in environment:
         return environment["PULUMI_CONFIG_PASSPHRASE"].encode()
     return (folder / environment["PULUMI_CONFIG_PASSPHRASE_FILE"]).read_bytes().strip()
-
-
-@cache
-def _decrypter(passphrase: bytes, salt: str) -> Callable[[str], str]:
-    """Deriving the key is slow on purpose, so a process does it once."""
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415
-    from cryptography.hazmat.primitives.hashes import SHA256  # noqa: PLC0415
-    from cryptography.hazmat.primitives.kdf.pbkdf2 import PBKDF2HMAC  # noqa: PLC0415
-
-    cipher = AESGCM(PBKDF2HMAC(SHA256(), KEY_BYTES, b64decode(salt), KEY_ITERATIONS).derive(passphrase))
-
-    def decrypt(text: str) -> str:
-        _version, nonce, ciphertext = text.split(":")
-        return cipher.decrypt(b64decode(nonce), b64decode(ciphertext), None).decode()
-
-    return decrypt

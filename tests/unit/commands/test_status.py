@@ -20,8 +20,8 @@ from tests.unit.observations import (
     silent,
     watched,
 )
+from topologies.commands._status import data, exit_code_of, size, view
 from topologies.commands.cli import client_options, exec_command
-from topologies.commands.status import data, exit_code_of, size, view
 from topologies.errors import ExitCode
 from topologies.health.node_summary import describe_persistence, summarize_nodes
 from topologies.health.observation import NodeState

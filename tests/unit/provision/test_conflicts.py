@@ -6,12 +6,12 @@ from ipaddress import IPv4Network
 
 import pytest
 
+from topologies.backup.docker_objects import agent_container, file_server_container
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
 from topologies.hosts.host_network import Route, has_address
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
 from topologies.provision.preflight.conflicts import problems
-from topologies.provision.resources.backup_agent_files import container_name, file_server_name
 from topologies.spec.fields.stack import Spec
 
 OWNER = "0123456789ab"
@@ -299,8 +299,8 @@ def test_ports_of_the_backup_agent_and_its_file_servers_are_looked_at_where_they
     def published(container: str, port: int) -> dict[str, tuple[FoundContainer, ...]]:
         return {"containers": (FoundContainer(container, {}, "sha256:2", frozenset({port}), running=True),)}
 
-    own = engine_with(plan, **published(container_name(plan), plan.agent_port))
-    files = published(file_server_name(plan), plan.file_server_port)
+    own = engine_with(plan, **published(agent_container(plan.stack), plan.agent_port))
+    files = published(file_server_container(plan.stack), plan.file_server_port)
     assert problems(plan, *hosts_with(plan, a=files), own=own) == (), "the stack's own"
     other = engine_with(plan, **published("redis-else-backup-agent", plan.agent_port))
     (taken,) = problems(plan, *hosts_with(plan), own=other)

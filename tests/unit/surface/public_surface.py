@@ -23,7 +23,7 @@ from topologies import recipes, testing
 from topologies.backup.agent.metrics import metrics as backup_metrics
 from topologies.backup.agent.tasks import AgentState
 from topologies.byte_sizes import MIB
-from topologies.commands import advise, status
+from topologies.commands import _status, advise
 from topologies.commands._command import as_command, exit_code
 from topologies.commands.main import COMMANDS, app, load
 from topologies.drills.definition import catalogue
@@ -189,7 +189,7 @@ def _printed_keys() -> Iterator[str]:
     yield from json_keys("json drill workloads ", _printed("drill", "workloads"))
     inventory = inventory_of("cluster")
     observation = observed(inventory, formed(inventory) | {"node-1-2": silent("node-1-2")})
-    yield from json_keys("json status ", status.data(observation, inventory, verdict(observation, inventory), ()))
+    yield from json_keys("json status ", _status.data(observation, inventory, verdict(observation, inventory), ()))
     yield from json_keys("json advise ", advise.data(judged(shard(*USERS, *PAGES, key("cart:all", "hash", 50 * MIB)))))
     for path, printed in PRINTED_CLASSES.items():
         yield from (f"json {path}.{field.name}" for field in fields(printed))

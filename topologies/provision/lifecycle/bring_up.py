@@ -60,7 +60,8 @@ def bring_up(
         if not spec.hosts:
             use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
-        _configure(stack, changes)
+        with stack.home.deriving_key():
+            _configure(stack, changes)
         if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
             require_current_state(stack)
         state = recover(stack)

@@ -6,13 +6,13 @@ It runs in the Pulumi program itself, so preview and update both stop, also with
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
+from topologies.backup.docker_objects import agent_container, file_server_container
 from topologies.endpoint.layout import planned_endpoints
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers
-from topologies.provision.resources.backup_agent_files import container_name, file_server_name
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
 from topologies.spec.fields.stack import LOOPBACK
 from topologies.stack.inventory import database_limit
@@ -38,7 +38,7 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
 
 def address_problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str, ...]:
     """Those of `problems` that other addresses or ports would solve."""
-    agent = _taken(own, [("the backup agent", container_name(plan), LOOPBACK, plan.agent_port)]) if own else ()
+    agent = _taken(own, [("the backup agent", agent_container(plan.stack), LOOPBACK, plan.agent_port)]) if own else ()
     return (*_on_each_host((_addresses, _ports), plan, states), *agent)
 
 
@@ -110,7 +110,7 @@ def _ports(plan: Plan, state: EngineState) -> Iterator[str]:
     wanted += [(entry.name, entry.container, entry.host, port) for entry in endpoints for port in entry.published.values()]
     if plan.file_server_port and plan.data_nodes:
         address = plan.host_address(state.docker_host)
-        wanted.append(("the file server of backups", file_server_name(plan), address, plan.file_server_port))
+        wanted.append(("the file server of backups", file_server_container(plan.stack), address, plan.file_server_port))
     yield from _taken(state, wanted)
 
 

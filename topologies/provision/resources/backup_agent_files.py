@@ -26,10 +26,6 @@ def container_name(plan: Plan) -> str:
     return agent_container(plan.stack)
 
 
-def file_server_name(plan: Plan) -> str:
-    return f"redis-{plan.stack}-file-server"
-
-
 def address(plan: Plan) -> str:
     return f"{plan.subnet.rpartition('.')[0]}.{AGENT_OCTET}"
 

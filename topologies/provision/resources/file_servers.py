@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 import pulumi
 import pulumi_docker as docker
 
-from topologies.backup.docker_objects import LABEL
+from topologies.backup.docker_objects import LABEL, file_server_container
 from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.point_in_time.file_server import PORT
 from topologies.hosts.container import DEFAULT_NETWORK, ROOT, ContainerDescription, Mount, Port
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
 from topologies.provision.resources.backup_agent import READ_NODE_FILES, node_mounts
-from topologies.provision.resources.backup_agent_files import SERVE_FILES, file_server_code, file_server_name
+from topologies.provision.resources.backup_agent_files import SERVE_FILES, file_server_code
 from topologies.provision.resources.container_resource import container_resource
 from topologies.provision.resources.docker_hosts import HostResources
 
@@ -39,7 +39,7 @@ def _file_server(
         image=CLIENT_IMAGE,
         command=["python3", "-c", SERVE_FILES],
         labels={**plan.labels, LABEL: plan.stack, f"{LABEL_PREFIX}.release": release},
-        name=file_server_name(plan),
+        name=file_server_container(plan.stack),
         user=ROOT,
         capabilities=READ_NODE_FILES,
         mounts=[Mount(plan.config_volume, CONFIG), *node_mounts(plan.on_host(docker_host).data_nodes)],
