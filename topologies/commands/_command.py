@@ -73,7 +73,7 @@ def _project_options(
     pulumi_stack: Annotated[
         str | None, typer.Option(metavar="NAME", help="With --project: its Pulumi stack; default: the selected one.")
     ] = None,
-    outputs: Annotated[str | None, typer.Option(metavar="FILE", help=f"The same with saved outputs: `{SAVE}`.")] = None,
+    outputs: Annotated[str | None, typer.Option(metavar="FILE", help=f"Use the saved output of `{SAVE}`.")] = None,
 ) -> None:
     """Options of every command that has --stack."""
 

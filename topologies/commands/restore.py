@@ -53,13 +53,13 @@ def main(
     to: Annotated[str | None, typer.Option("--to", metavar="NAME", help="The stack that gets the data.")] = None,
     replace: Annotated[bool, typer.Option("--replace", help="Give up the data that the target holds.")] = False,
     rebuild_first: Annotated[
-        bool, typer.Option("--rebuild", help="First make nodes anew that are gone with their data (pulumi up --refresh).")
+        bool, typer.Option("--rebuild", help="First recreate nodes that were lost with their data (pulumi up --refresh).")
     ] = False,
     shard: Annotated[
-        int | None, typer.Option("--shard", min=1, help="Restore only this shard of a cluster; the others go on as they are.")
+        int | None, typer.Option("--shard", min=1, help="Restore only this shard of a cluster; the others keep serving.")
     ] = None,
     shards: Annotated[
-        int | None, typer.Option("--shards", min=1, help="How many shards the target has; a stack --to that is new is made so.")
+        int | None, typer.Option("--shards", min=1, help="The target's number of shards; a new --to stack is created with it.")
     ] = None,
     open_early: Annotated[
         bool, typer.Option("--open-early", help="Let applications in once the files are loaded; no digest is compared then.")
@@ -113,7 +113,7 @@ GOES_WITH: dict[str, set[str]] = {
     "--shard": {"--from", "--to", "--replace", "--rebuild", "--open-early", "--compare-digest"},
     "--compare-digest": {"--from", "--to", "--replace", "--rebuild", "--shard", "--shards"},
 }
-"""Options that go together with few others."""
+"""The only options that each of these can be combined with."""
 
 
 def _refuse_combinations(given: set[str]) -> None:
@@ -189,7 +189,7 @@ def steps(done: FileRestoreResult | CopyResult) -> dict[str, float]:
 
 
 def as_data(done: FileRestoreResult) -> dict[str, Any]:
-    """The result for programs of a restore by files."""
+    """The JSON output of a restore by files."""
     return {
         "backup": done.backup,
         "stack": done.stack,
@@ -201,7 +201,7 @@ def as_data(done: FileRestoreResult) -> dict[str, Any]:
 
 
 def as_common_data(done: FileRestoreResult | CopyResult) -> dict[str, Any]:
-    """What every restore tells programs, whichever way it took; seconds count from its beginning."""
+    """The JSON keys of every kind of restore; seconds count from its beginning."""
     return {
         "key_count": done.key_count,
         "seconds": steps(done),

@@ -13,7 +13,7 @@ def default_file() -> Path:
 
 
 def is_set(environment: Mapping[str, str]) -> bool:
-    """An empty passphrase is a passphrase, too."""
+    """Whether the environment names a passphrase. An empty passphrase counts."""
     return VARIABLE in environment or bool(environment.get(FILE_VARIABLE))
 
 

@@ -19,17 +19,17 @@ from topologies.pulumi_cli.workspace import Workspace, events_in
 
 UPDATE_SECONDS = 600
 ONE_STATE_WRITE = {"PULUMI_SKIP_CHECKPOINTS": "true"}
-"""Has Pulumi write the state once, at the end, not twice for each resource, which takes minutes with a hundred nodes.
+"""Makes Pulumi write the state once, at the end, not twice for each resource, which takes minutes with a hundred nodes.
 
 Only for stacks that the state does not know yet: after a kill, what was created is found by its labels alone.
 """
 SELECTED = "(selected)"
-"""Stands in messages for the name of the stack that `pulumi stack select` has chosen."""
+"""The name that messages use for the stack that `pulumi stack select` has chosen."""
 _CHANGES = {"create": "created", "update": "updated", "replace": "replaced", "delete": "deleted", "same": "unchanged"}
 
 
 class PulumiStack:
-    """Without a `name`, it is the selected stack until `export` has been read.
+    """A stack in the backend. Without a `name`, the first export takes the name of the selected stack.
 
     The name then stays, so that `pulumi stack select` cannot redirect a command that has begun. `variables` tell the Pulumi
     program about this one run.
@@ -42,7 +42,7 @@ class PulumiStack:
 
     @property
     def is_callable(self) -> bool:
-        """False in a program under the Automation API with a Pulumi of its own, which is not on PATH."""
+        """Whether `pulumi` is on PATH. A program under the Automation API may have its own copy elsewhere."""
         return shutil.which("pulumi") is not None
 
     @property
@@ -104,7 +104,7 @@ class PulumiStack:
         return self.decrypt(state) if state and with_secrets else state
 
     def decrypt(self, state: Mapping[str, Any]) -> dict[str, Any] | None:
-        """Any exported state with its secrets in the clear; None unless it has the passphrase that is set."""
+        """Decrypt an exported state. Returns None unless the current passphrase opens it."""
         workspace = self.workspace
         return state_file.decrypted(dict(state), {**os.environ, **workspace.variables, **self.variables}, workspace.folder)
 
@@ -114,7 +114,7 @@ class PulumiStack:
         return state
 
     def _name_of(self, state: Mapping[str, Any]) -> str:
-        """A state has the name of its stack, but not the organization, which only Pulumi Cloud has."""
+        """The stack's name from its state. On Pulumi Cloud the CLI is asked, because the state lacks the organization."""
         resources = (state.get("deployment") or {}).get("resources")
         if resources and not self.workspace.backend_url.startswith("http"):
             return str(resources[0]["urn"].partition("::")[0].rpartition(":")[2])

@@ -25,7 +25,7 @@ def own_changes(stack: str) -> dict[str, str] | None:
 
 
 def deployed_spec(state: State, stack: str, changes: Mapping[str, str] | None = None) -> Spec | None:
-    """None for a stack that is not up. The secrets of `monitoring` are hidden. Pure.
+    """The spec in a state, or None if the stack is not up. The secrets of `monitoring` are hidden. Pure.
 
     An `up` that was interrupted counts: going back to the spec before it would remove the nodes and users that it has added.
     """
@@ -42,7 +42,7 @@ def deployed_spec(state: State, stack: str, changes: Mapping[str, str] | None = 
 
 
 def edited_fields(deployed: Spec, declared: Spec) -> list[str]:
-    """The paths that differ. What a spec leaves open about its engine is no edit. Pure."""
+    """The paths of the fields that differ. Engine fields that the spec leaves unset do not count. Pure."""
     before, after = (spec.model_dump(mode="json", exclude={"engine"}) for spec in (deployed, declared))
     return [*(() if _fits(deployed.engine, declared.engine) else ("engine",)), *_differences(before, after)]
 

@@ -21,7 +21,7 @@ class Generation:
 
     @classmethod
     def parse(cls, text: str | None) -> "Generation":
-        """States of earlier releases have none, which is generation 0."""
+        """Parse a stored generation. States of earlier releases store none, and get generation 0."""
         number, _, branch = (text or "0").partition("-")
         return cls(int(number), branch)
 

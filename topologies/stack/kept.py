@@ -102,13 +102,13 @@ def forget(home: PulumiStack, stack: str) -> None:
 
 
 def read_record(home: PulumiStack, stack: str) -> Kept | None:
-    """Raises InvalidInput for a damaged one."""
+    """The record of a stack, if it has one. Raises InvalidInput if it is damaged."""
     text = read_texts(home).get(_key(stack))
     return _unpacked(_key(stack), text) if text else None
 
 
 def read_records(home: PulumiStack) -> list[Kept]:
-    """Those of all stacks of a program. Raises InvalidInput for a damaged one."""
+    """The records of all stacks of a program. Raises InvalidInput for a damaged one."""
     return [_unpacked(key, text) for key, text in read_texts(home).items()]
 
 
@@ -123,12 +123,12 @@ def decrypt(home: PulumiStack, record: Kept) -> dict[str, Any]:
 
 
 def removal_command(stack: str) -> str:
-    """The Pulumi command that gives a record up."""
+    """The Pulumi command that deletes a record."""
     return f"redis-topologies pulumi stack tag rm {tag_name(_key(stack))}"
 
 
 def _key(stack: str) -> str:
-    """The name of a tag has no room for that of a stack."""
+    """Hash the stack's name, which may be too long for a tag name."""
     return hashlib.sha256(stack.encode()).hexdigest()[:KEY_LENGTH]
 
 

@@ -1,4 +1,4 @@
-"""Keeps edits of a spec file, of its overrides or of a user's program out of an update that is not `up`, and mentions them."""
+"""Keeps commands other than `up` from deploying edits of a spec, its overrides or a user's program, and reports the edits."""
 
 import json
 import sys
@@ -34,13 +34,13 @@ def as_deployed(stack: Stack, changes: Mapping[str, str] | None = None) -> Itera
 
 
 def take_over_settings(stack: Stack) -> None:
-    """Another clone may have begun a rotation or drained a host."""
+    """Copy the deployed settings into this clone: another clone may have begun a rotation or drained a host."""
     if isinstance(stack, SpecStack):
         deployed_settings.take_over(stack.config, stack.home)
 
 
 def edit_notes(stack: Stack, changes: Mapping[str, str] | None = None) -> tuple[str, ...]:
-    """What to tell about the spec file of a stack. A program tells its edits only in a preview: see `program_options`."""
+    """Notes about pending edits of a spec file. A program's edits show only in a preview: see `program_options`."""
     if not isinstance(stack, SpecStack) or not (deployed := deployed_spec(stack.home.export(), stack.name, changes)):
         return ()
     if not (file := stack.spec_file()).exists():
@@ -58,7 +58,7 @@ def edit_notes(stack: Stack, changes: Mapping[str, str] | None = None) -> tuple[
 def program_options(stack: Stack, options: Sequence[str] = ()) -> list[str]:
     """Within `as_deployed`: the options of `pulumi up` that leave out the other edits of a user's program.
 
-    `options` are those that the update has besides. Raises InvalidInput when the program no longer declares the stack.
+    `options` are the update's other options. Raises InvalidInput when the program no longer declares the stack.
     """
     if isinstance(stack, SpecStack):
         return []
@@ -100,5 +100,5 @@ def edited_resources(state: State, stack: str, steps: Sequence[Mapping[str, Any]
 
 @cache
 def _mention(note: str) -> None:
-    """Once, though a command may run several updates."""
+    """Print a note once, even if the command runs several updates."""
     print(f"note: {note}", file=sys.stderr, flush=True)

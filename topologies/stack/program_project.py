@@ -82,7 +82,7 @@ class ProgramProject(Project):
         return [self.by_full_name(name) for name in sorted(self.outputs())]
 
     def declared(self, name: str | None) -> tuple[str, Spec]:
-        """Ask the program, in a preview. That may fail afterwards: it does until new Docker hosts have joined."""
+        """Get the spec from a preview. The rest of the preview may fail, as it does until new Docker hosts have joined."""
         with TemporaryDirectory() as folder:
             self.home.variables[SPECS_VARIABLE] = folder
             try:
@@ -105,7 +105,7 @@ class ProgramProject(Project):
     def _note_location(self, name: str) -> None:
         """Let `--stack NAME` find this program from any folder, as the commands in messages and alerts need it."""
         location = json.dumps({"folder": str(self.folder), "pulumi_stack": self.home.name})
-        with suppress(OSError):  # then it takes --project
+        with suppress(OSError):  # without the note, the user passes --project
             _locations().mkdir(mode=0o700, parents=True, exist_ok=True)
             if not (file := _locations() / f"{name}.json").exists() or file.read_text() != location:
                 file.write_text(location)
@@ -153,7 +153,7 @@ class SavedOutputs(ProgramProject):
 
 
 class ProgramStack(Stack):
-    """Its spec is the one that it was last deployed with: see `ProgramProject.declared`."""
+    """A stack of a user's program. Its spec is the one last deployed; for the current one see `ProgramProject.declared`."""
 
     project: ProgramProject
 

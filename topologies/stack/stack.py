@@ -64,7 +64,7 @@ class Stack(ABC):
 
     @property
     def resource_prefix(self) -> str:
-        """How the names of its Pulumi resources begin."""
+        """The prefix of the stack's Pulumi resource names."""
         return ""
 
     @property
@@ -74,7 +74,7 @@ class Stack(ABC):
 
     @abstractmethod
     def outputs(self) -> Mapping[str, Any]:
-        """`inventory`, `credentials` and `connection`, as far as it has them."""
+        """The stack's outputs `inventory`, `credentials` and `connection`; some may be missing."""
 
     def spec(self, changes: Changes | None = None) -> Spec:
         """What the next update would deploy: the `declared_spec`, except within `pending_edits.as_deployed`."""
@@ -102,7 +102,7 @@ class Stack(ABC):
         return DeployedAccess(inventory=found.inventory, credentials=found.credentials, origin=self)
 
     def reread(self) -> "DeployedAccess":
-        """`access` after another process has changed the stack."""
+        """Read the access again, after another process has changed the stack."""
         self.home.forget()
         return self.access()
 
@@ -116,7 +116,7 @@ class Stack(ABC):
         return parse(self.home.setting(f"{PROJECT}:{config_key(self.name)}"), self.name)
 
     def store_rotations(self, rotations: Rotations) -> None:
-        """Keep them in the configuration; there is no secret in them."""
+        """Store the rotations in the stack's configuration. They hold no secret."""
         self.home.configure({f"{PROJECT}:{config_key(self.name)}": rotations.model_dump_json(exclude_defaults=True)})
 
     def command(self, *arguments: str) -> tuple[list[str], dict[str, str]]:
@@ -130,7 +130,7 @@ class Stack(ABC):
 
 
 class DeployedAccess(Access):
-    """An access that knows the stack that it was read from, so that operations can lock and update that."""
+    """An access with a reference to its stack, so that operations can lock and update the stack."""
 
     model_config = ConfigDict(arbitrary_types_allowed=True)
 
@@ -138,14 +138,14 @@ class DeployedAccess(Access):
 
 
 def origin_of(access: Access) -> Stack:
-    """Raises UsageError for a throwaway stack."""
+    """The stack that an access was read from. Raises UsageError for a throwaway stack."""
     if isinstance(access, DeployedAccess):
         return access.origin
     raise UsageError(f"this needs Pulumi, and stack {access.inventory.stack} has none; use a stack from `redis-topologies up`")
 
 
 def locks_of(stack: Access | str) -> Locks:
-    """Those of a deployed stack are in its backend; those of a throwaway stack, or of a mere name, belong to this user."""
+    """The locks of a stack: in the backend for a deployed stack, and per user for a throwaway stack or a name."""
     if isinstance(stack, DeployedAccess):
         return stack.origin.locks
     return Locks(stack if isinstance(stack, str) else stack.inventory.stack)

@@ -63,11 +63,11 @@ class StackConfig:
         return True
 
     def settings(self) -> dict[str, str]:
-        """This project's settings in it, without encrypted ones; none when there is no file."""
+        """This project's unencrypted settings; empty when there is no file."""
         return _settings_in(self.file)
 
     def encrypted_settings(self) -> list[str]:
-        """Their names."""
+        """The names of the encrypted settings."""
         return [name for name, value in _values_in(self.file).items() if _is_encrypted(value)]
 
     def template_settings(self) -> dict[str, str]:
@@ -131,7 +131,7 @@ def secrets_provider_settings(exported: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _settings_in(target: Path) -> dict[str, str]:
-    """Pulumi gives the program a mapping or a list as JSON."""
+    """Format a setting as Pulumi passes it to the program: mappings and lists as JSON."""
     plain = {key: value for key, value in _values_in(target).items() if not _is_encrypted(value)}
     return {key: value if isinstance(value, str) else json.dumps(value) for key, value in plain.items()}
 

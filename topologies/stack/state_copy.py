@@ -73,7 +73,7 @@ class StateCopy:
 
     @property
     def content(self) -> object:
-        """Equal for two states of the same deployment. Ciphertexts and times differ with every write, so they are left out."""
+        """A value that identifies the deployment. It leaves out ciphertexts and times, which change with every write."""
         resources = self.resources
         return (
             sorted((resource["urn"], resource.get("id", "")) for resource in resources),
@@ -84,7 +84,7 @@ class StateCopy:
         )
 
     def is_behind(self, copies: Sequence["StateCopy"]) -> bool:
-        """`copies` are those of the hosts, the newest last.
+        """Whether this state is older than the hosts' `copies`, which are sorted oldest first.
 
         The clock decides only where generations cannot: within one update, and for an earlier release, which writes none.
         """
@@ -95,7 +95,7 @@ class StateCopy:
     def merged_into(self, older: State) -> dict[str, Any]:
         """`older` with this copy in place of its part of the stack.
 
-        It must be decrypted, because the result has the secrets provider of the copy.
+        `older` must be decrypted, because the result has the secrets provider of the copy.
         """
         replaced = {resource["urn"] for resource in (*own_resources(older, self.stack), *self.resources)}
         if _is_from_spec_file(self.resources):
@@ -111,7 +111,7 @@ def _is_from_spec_file(own: list[Resource]) -> bool:
 
 
 def _linked(resources: list[Resource]) -> list[Resource]:
-    """Resources of two states as Pulumi accepts them: each stands after what it refers to, and refers to nothing else."""
+    """Sort merged resources by their dependencies and drop dangling references, as Pulumi requires."""
     ids = {resource["urn"]: resource.get("id") for resource in resources}
     linked, graph = [], TopologicalSorter[str]()
     for resource in resources:

@@ -21,7 +21,7 @@ def own_resources(state: State, stack: str) -> list[Resource]:
 
 
 def inputs_of(resources: Iterable[Resource], kind: str) -> dict[str, Any]:
-    """Those of the first resource of a type; empty without one."""
+    """The inputs of the first resource of a type; empty without one."""
     return next((resource.get("inputs") or {} for resource in resources if resource["type"] == kind), {})
 
 

@@ -54,7 +54,7 @@ from topologies.stack.stack import locks_of
 from topologies.waiting import wait_until
 
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
-"""Far below the 380 MB/s that were measured: it only limits how long a load is waited for."""
+"""Sets the timeout of a load. Servers typically load about 380 MB/s."""
 OPEN = "open to applications; if interrupted from here on, run `redis-topologies up` for the replicas"
 Proof = Literal["files", "digest", "none"]
 """What a restore needs before it opens the stack. Where files prove nothing, the digest is compared."""
@@ -188,7 +188,7 @@ class _Opening:
     report: Report
 
     def prove(self, loaded: Mapping[str, LoadedNode] | None) -> None:
-        """By the files that were `loaded` if possible, else by the digest. Raises CheckFailed when that differs."""
+        """Verify the data by the `loaded` files if possible, else by its digest. Raises CheckFailed for a mismatch."""
         result = self.result
         if loaded and _is_proven_by_files(self.manifest, self.access, result.files, loaded, self.report):
             result.comparison, result.by_files = Comparison((), result.key_count, 0, certain=True), True
@@ -203,7 +203,7 @@ class _Opening:
         self.report(OPEN)
 
     def finish(self, is_whole: bool) -> None:
-        """A single shard opens last, because it gets the functions of the others first."""
+        """Start the replicas and open the nodes. A single shard opens last, after it has the other shards' functions."""
         access, inventory = self.access, self.access.inventory
         opens_first = is_whole and not self.result.open_seconds and is_safe_without_replicas(inventory.parameters["data"])
         if opens_first:
@@ -250,7 +250,7 @@ def is_safe_without_replicas(parameters: Mapping[str, str]) -> bool:
 def _choose_files(
     manifest: Manifest, observation: Observation, inventory: Inventory, shard: int | None
 ) -> tuple[dict[str, ShardRecord], Collection[NodeEntry]]:
-    """The files by primary, and all nodes that are restored; of one shard those that it has now."""
+    """The files by primary, and the nodes to restore: all data nodes, or the current members of `shard`."""
     if problem := engine_problem(manifest, inventory):
         raise CheckFailed(f"{problem}. Nothing was changed")
     if shard is None:
@@ -299,7 +299,7 @@ def _require_unchanged(
 
 
 def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
-    """The backups as a job sees them that works in the target's network, with the volumes of its data nodes."""
+    """Set up `backups` for a job that runs in the target's network and mounts its data volumes."""
     volumes = {f"{TARGETS}/{node.name}": node.volume for node in access.inventory.data_nodes}
     return replace_fields(backups, access=access, volumes=volumes)
 
@@ -308,7 +308,7 @@ def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
 
 
 def _with_checked_files(containers: Containers, primaries: Collection[NodeEntry], stamps: Mapping[str, str]) -> set[str]:
-    """The running primaries that see, where they load from, the very file whose checksum was right."""
+    """The primaries whose data folder holds the file that passed the checksum test."""
     command = stamp_command(DATA, _has_aof(containers.inventory))
 
     def has_it(node: NodeEntry) -> bool:

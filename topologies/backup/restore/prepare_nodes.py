@@ -1,4 +1,4 @@
-"""Gets the nodes of a running stack ready for other data: all of them run, and then they are closed to applications."""
+"""Prepares a stack for a restore: starts all data nodes, and closes them to applications."""
 
 from collections.abc import Callable, Collection
 from contextlib import ExitStack
@@ -39,7 +39,7 @@ def start_nodes(access: Access, containers: Containers) -> Observation:
 def close_for_backup(
     access: Access, containers: Containers, nodes: Collection[NodeEntry], backup: str, last_look: Callable[[], None]
 ) -> None:
-    """Close nodes as `close_nodes` does; raises Busy while somebody moves slots. Closed nodes refuse that."""
+    """Close nodes as `close_nodes` does; raises Busy while somebody moves slots. No move can begin afterwards."""
     with ExitStack() as lock:
         lock.enter_context(no_moves(access))
 

@@ -1,4 +1,4 @@
-"""Creates nodes again that are gone with their data, closed to applications from their first moment.
+"""Recreates nodes that were lost with their data, closed to applications from their first moment.
 
 What an empty node accepts before its restore would be lost. So the data volume of each missing node is created first, with
 nothing on it but the file that keeps applications out; `pulumi up` then creates the nodes, and the restore opens them.
@@ -53,7 +53,7 @@ def rebuild(access: Access, manifest: Manifest) -> str | None:
 
 
 def new_owners(manifest: Manifest, lost: Slots, missing: Sequence[NodeEntry]) -> dict[str, Slots]:
-    """Which of the new nodes get which of the lost slots: those of one shard of the backup each. Pure.
+    """Assign the lost slots to new nodes, one shard of the backup per node. Pure.
 
     Raises CheckFailed when slots have moved since the backup, so that its shards are different from those that were lost.
     """

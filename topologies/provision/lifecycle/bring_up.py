@@ -72,7 +72,7 @@ def bring_up(
         # Skip the preview: the update makes the same checks before its first change. Hide the outputs, which are long.
         arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
         code = run_update(stack.home, arguments, _report, ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None)
-        StateGuard.of(stack).save()  # the program cannot after Ctrl-C, or with ONE_STATE_WRITE
+        StateGuard.of(stack).save()  # the program cannot save the copy after Ctrl-C, or with ONE_STATE_WRITE
         if code == ExitCode.OK:
             clean_former_places(stack, spec, state)
             finish_healing(state, engines, _report, lambda: [stack.access()])
@@ -128,8 +128,8 @@ def _configure(stack: SpecStack, changes: Changes) -> None:
 def _is_found_by_labels(stack: SpecStack, spec: Spec, state: StackState) -> bool:
     """Whether an interrupted update could begin again without any state.
 
-    Not on several hosts, because the state alone tells on which engines something is; not while a backup is restored, of which
-    the state knows how far it is; and not where another machine may share the backend.
+    The state is needed to find the engines of a stack on several hosts, to resume a restore, and whenever another machine may
+    share the backend.
     """
     return not (state.ids or spec.hosts or spec.restore_from) and stack.home.workspace.backend_folder is not None
 

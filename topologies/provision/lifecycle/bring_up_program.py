@@ -59,7 +59,7 @@ def bring_up_program(
 
 
 def _named_stack(project: ProgramProject, name: str | None, deployed: Collection[str]) -> ProgramStack:
-    """Before the first update, `name` can only be taken as a full name."""
+    """The stack called `name`. Before the first update, that must be its full name."""
     return project.by_full_name(name) if name and (name in deployed or not deployed) else project.stack(name)
 
 
@@ -72,7 +72,7 @@ def _report_addresses(project: ProgramProject) -> None:
 
 
 def _deployed_state(home: PulumiStack, options: Sequence[str]) -> StackState:
-    """Empty where Pulumi has yet to ask for a stack, or to create it."""
+    """The program's state; empty if no Pulumi stack is selected or created yet."""
     if any(option.startswith(OTHER_STACK) for option in options):
         return StackState()
     try:
@@ -129,7 +129,7 @@ def _next_spec(stack: ProgramStack) -> Spec:
 
 
 def _engines(state: StackState) -> list[docker.DockerClient] | None:
-    """None when one does not answer: what is on it is not gone. The program may have another address for it by now."""
+    """Connect to the engines. Returns None if one does not answer, because its objects may exist at a new address."""
     try:
         return [docker_client(address) for address in sorted({one.engine for one in state.objects})]
     except Unreachable as error:

@@ -14,7 +14,7 @@ from topologies.stack.ownership import owner_id
 from topologies.stack.program_state import COMPONENT_TYPE
 
 HOST_PROVIDER_TYPE = f"{COMPONENT_TYPE}${PROVIDER_TYPE}"
-"""In the URNs of the providers for the hosts of a spec; a stack without `hosts` uses that of the program."""
+"""Marks the URN of a host's provider; a stack without `hosts` uses that of the program."""
 STACK_LABEL, OWNER_LABEL = f"{LABEL_PREFIX}.stack", f"{LABEL_PREFIX}.owner"
 
 

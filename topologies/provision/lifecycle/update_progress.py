@@ -21,7 +21,7 @@ DISPLAY_OPTIONS = (
     "--debug", "--diff", "--help", "--json", "--logflow", "--logtostderr", "--preview-only", "--show-", "--skip-preview=false",
     "--strict", "--urns", "--verbose", "-d", "-h", "-j", "-v",
 )  # fmt: skip
-"""How the options begin with which a user asks for Pulumi's own output."""
+"""Prefixes of the options that ask for Pulumi's own output."""
 
 BEGINS, DONE = "resourcePreEvent", "resOutputsEvent"
 STEPS = {
@@ -38,7 +38,7 @@ STEPS = {
     ("Restoration", "create", BEGINS): "restoring the backup",
     ("Monitoring", "create", BEGINS): "registering the stack for monitoring",
 }
-"""What is worth a line, by the kind of resource, Pulumi's operation and the event. The nodes report the rest themselves."""
+"""Progress lines, by the kind of resource, Pulumi's operation and the event. The nodes report the rest themselves."""
 SUBJECTS = {"Container": "{name}: ", "Gate": "{name}: ", "Volume": "volume {name}: ", "Network": "network: "}
 """What an error is about. Errors of other resources say that themselves."""
 NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
