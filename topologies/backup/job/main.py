@@ -55,7 +55,7 @@ from topologies.stack.inventory import Access
 
 EXTRACT_WIDTH = 4
 END_SECONDS = 5.0
-"""Limit after an interruption. The container ends with this process, and restic with the container."""
+"""Grace period after an interrupt. When this process exits, the container stops, and restic with it."""
 HEARTBEAT_SECONDS = 10.0
 _CONFIRMED = threading.Event()
 """Set when the caller confirms the second half of the job."""
@@ -138,7 +138,7 @@ def _summary(job: JobContext, entry: BackupEntry) -> BackupSummary:
     try:
         if manifest := job.manifest(entry):
             reason = manifest.reason or ""
-    except CheckFailed as error:  # the others are listed all the same
+    except CheckFailed as error:  # still list the other backups
         reason = str(error)
     damage = job.damage(entry)
     verified, rehearsed = (moment.isoformat() if moment else None for moment in (entry.verified, entry.rehearsed))
@@ -225,7 +225,7 @@ def _extract(job: JobContext, wanted: WantedFile) -> None:
 
 
 def give_to_scratch_servers() -> None:
-    """Make their user the owner of all files on the volume."""
+    """Make the scratch servers' user the owner of all files on the volume."""
     for path in (FILES, *FILES.rglob("*")):
         os.chown(path, USER_ID, USER_ID)
         path.chmod(0o700 if path.is_dir() else 0o600)
@@ -243,7 +243,7 @@ def do_secret(job: JobContext, request: protocol.StoreSecret) -> bool:
 
 def do_record(job: JobContext, request: protocol.Record) -> None:
     entry = job.find(request.backup)
-    with contextlib.suppress(Busy), job.home.lock("record"):  # the job at work has done so
+    with contextlib.suppress(Busy), job.home.lock("record"):  # if busy, the running job has removed them
         remove_abandoned_locks(job)
     maintenance.record(job, entry, request.kind, request.state, request.content)
 
@@ -298,7 +298,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
 
 def main() -> None:
     """Carry out the caller's requests. Ends early when standard input ends, because the caller is gone."""
-    gc.freeze()  # else the end of the process, for which the caller waits, visits all that was imported
+    gc.freeze()  # speeds up exit, which the caller waits for: the GC skips imported objects
     setup = JobSetup.model_validate_json(sys.stdin.buffer.readline())
     request = protocol.decode(sys.stdin.buffer.readline(), Request)
     signal.signal(signal.SIGTERM, _interrupt)
@@ -325,7 +325,7 @@ def _send(message: Message) -> None:
 
 
 def _interrupt(_number: int, _frame: object) -> None:
-    """End in order, or after a few seconds: restic may wait 15 minutes for a repository, and the job holds the lock."""
+    """Interrupt the job, and force an exit after END_SECONDS: restic may retry for 15 minutes while the job holds the lock."""
     end = threading.Timer(END_SECONDS, os._exit, (int(ExitCode.INTERRUPTED),))
     end.daemon = True
     end.start()

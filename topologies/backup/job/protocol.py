@@ -42,10 +42,10 @@ class JobSetup(BaseModel):
 
 
 class Request(Generic[R]):
-    """What a job is asked to do; `R` is its result. `main.HANDLERS` has the function for each."""
+    """A request to a job; `R` is its result type. `main.HANDLERS` maps each request to its function."""
 
     is_background: ClassVar[bool] = False
-    """Runs at low CPU priority. Somebody waits for the others, above all for a restore."""
+    """Runs at low CPU priority. Other requests, above all restores, have a user waiting."""
     locks_repository: ClassVar[bool] = False
     reads_nodes: ClassVar[bool] = False
     is_last: ClassVar[bool] = True
@@ -63,7 +63,7 @@ class Request(Generic[R]):
 
 @dataclass(frozen=True)
 class BackupSummary:
-    """A row of `backup list`. What only the manifest knows is None without one."""
+    """A row of `backup list`. Fields from the manifest are None if there is no manifest."""
 
     id: str
     state: str
@@ -185,12 +185,12 @@ class Record(Request[None]):
 
 @dataclass(frozen=True)
 class LastRehearsal(Request[float | None]):
-    """Returns its Unix time."""
+    """Get the Unix time of the last rehearsal, or None."""
 
 
 @dataclass(frozen=True)
 class StoreSecret(Request[bool]):
-    """Returns whether a former password was replaced, and kept."""
+    """Store a secret. Returns whether it replaced the repository password; the old one is kept."""
 
     name: str
     value: str = field(repr=False)
@@ -256,7 +256,7 @@ class ListArchives(Request[dict[str, list[NodeArchive]]]):
 
 @dataclass(frozen=True)
 class ExtractMoment(Request[None]):
-    """Write the append-only files of a second onto the volume for scratch servers: sizes and texts by file name."""
+    """Write the AOFs for a point in time to the scratch volume. `wanted` has sizes and `manifests` contents, by file name."""
 
     owner: str
     wanted: dict[str, int]
@@ -273,14 +273,14 @@ class Message:
 
 @dataclass(frozen=True)
 class Line(Message):
-    """For the caller's `Report`."""
+    """A progress line for the caller's `Report`."""
 
     text: str
 
 
 @dataclass(frozen=True)
 class Transfer(Message):
-    """How far the snapshot of a shard or node is. `total` may be an estimate."""
+    """Progress of one shard's or node's snapshot. `total` may be an estimate."""
 
     name: str
     bytes: int
@@ -292,7 +292,7 @@ Watch = Callable[[Transfer], None]
 
 @dataclass(frozen=True)
 class Heartbeat(Message):
-    """Sent all the time, so that the caller notices a job that hangs."""
+    """Sent periodically, so that the caller can detect a hung job."""
 
 
 @dataclass(frozen=True)

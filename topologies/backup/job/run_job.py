@@ -57,12 +57,12 @@ log = logging.getLogger(__name__)
 
 JOB = "topologies.backup.job.main"
 JOB_OCTETS = (253, 254)
-"""Last parts of the addresses of jobs. They are fixed, because Docker could choose the address of a node that is down."""
+"""Last octets of the jobs' addresses. They are fixed, because Docker could assign the address of a node that is down."""
 SILENCE_SECONDS = 120.0
-"""Longest silence of a job, which otherwise sends a heartbeat every 10 s: Docker may lose a container on a busy machine."""
+"""Timeout for a job's next message; heartbeats come every 10 s. Docker may lose a container on a busy machine."""
 DOCKER_FAILED = 125
 TAKEN = ("address already in use", "already in use by", "is already allocated")
-"""How Docker and Podman refuse the name or address of another job."""
+"""Docker's and Podman's errors for a name or address that another job uses."""
 
 
 class JobFailed(ToolkitError):
@@ -220,7 +220,7 @@ def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable
 
 
 def _limited(process: "subprocess.Popen[bytes]", talk: Callable[[], T]) -> T:
-    """What `talk` returns. When a job is silent for too long, it is killed, which ends every conversation with it."""
+    """Call `talk`, and kill the process if that blocks for SILENCE_SECONDS."""
     end = threading.Timer(SILENCE_SECONDS, process.kill)
     end.daemon = True
     end.start()
