@@ -16,9 +16,11 @@ from typing import Any
 import redis
 
 from bench.comparison import Comparison
-from tests.live.two_sites import HANG_SECONDS, Sites, promote, two_sites
+from tests.live.two_sites import HANG_SECONDS, SOURCE, STANDBY, Sites, promote, two_sites
+from tests.waiting import wait_until
 from topologies.commands._command import run
 from topologies.errors import CheckFailed, ExitCode
+from topologies.health.observation import observe
 from topologies.servers.application_client import application_client, primary_name
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access
@@ -50,9 +52,22 @@ def writer(access: Access, node: str) -> Iterator[dict[str, float]]:
         job.result()
 
 
-def promotion(sites: Sites, is_forced: bool) -> tuple[float, float]:
-    """Seconds until the standby's first write (planned: from the source's last, forced: from the command), and of lost writes."""
+def move_writes_back(sites: Sites) -> None:
+    source = sites.source.access()
+    if not observe(sites.standby.access()).is_standby:
+        if not observe(source).is_standby:
+            sites.machines.tell("restart", "1")
+            wait_until(
+                "the source", lambda: "" if all(node.reachable for node in observe(source).nodes) else "down", HANG_SECONDS
+            )
+            promote(sites.standby)
+        promote(sites.source)
     sites.wait_in_sync()
+
+
+def promotion(sites: Sites, is_forced: bool) -> tuple[float, float]:
+    """Returns the seconds without writes (from the command, if forced), and the seconds of lost writes."""
+    move_writes_back(sites)
     source, standby = sites.source.access(), sites.standby.access()
     with writer(source, primary_name(source)) as before, writer(standby, "node-1") as after:
         time.sleep(WARM_UP_SECONDS)
@@ -62,13 +77,8 @@ def promotion(sites: Sites, is_forced: bool) -> tuple[float, float]:
         promote(sites.standby, *(["--force"] if is_forced else []))
     client: Any = application_client(standby)
     kept = [at for at, value in zip(before.values(), client.mget(list(before)), strict=True) if value is not None]
-    if is_forced:
-        sites.machines.tell("restart", "1")
-        sites.source.wait_healthy(source, HANG_SECONDS)
-        promote(sites.standby)
-    elif len(kept) < len(before):
+    if not is_forced and len(kept) < len(before):
         raise CheckFailed(f"a planned promotion lost {len(before) - len(kept)} writes")
-    promote(sites.source)
     last = max(before.values())
     return min(after.values()) - (began if is_forced else last), last - max(kept)
 
@@ -86,9 +96,9 @@ def compare(sites: Sites, rounds: int, megabytes: int) -> list[Comparison]:
     ]
 
 
-def main(rounds: int = 3, megabytes: int = 100) -> ExitCode:
+def main(rounds: int = 1, megabytes: int = 20) -> ExitCode:
     """Print minimum, median and maximum of each figure, and its target."""
-    with tempfile.TemporaryDirectory() as folder, two_sites(Path(folder)) as sites:
+    with tempfile.TemporaryDirectory() as folder, two_sites(Path(folder), SOURCE, STANDBY) as sites:
         figures = compare(sites, rounds, megabytes)
     for figure in figures:
         print(*filter(None, figure.cells), sep="; ")

@@ -3,13 +3,17 @@
 import json
 import subprocess
 import sys
-from collections.abc import Iterator
+import tempfile
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.live.docker_hosts import ADDRESSES, ENVIRONMENT, HOSTS, Machines, three_hosts
+import redis
+
+from tests.live.docker_hosts import ADDRESSES, ENVIRONMENT, FOUR_HOSTS, Machines, three_hosts
 from tests.live.harness import Result, Stack, build_image, fresh_name, run
+from tests.live.ledger import fill, missing_in
 from tests.waiting import wait_until
 from topologies.health.observation import observe
 from topologies.servers.node_connections import node_client
@@ -19,11 +23,9 @@ SOURCE = {
     **COMMON,
     "topology": "sentinel",
     "sentinel": {"down_after_seconds": 3, "failover_timeout_seconds": 6},
-    "endpoint": {},
     "network": {"address": ADDRESSES["a"]},
 }
 STANDBY = {**COMMON, "topology": "standalone", "network": {"address": ADDRESSES["b"]}}
-IMAGES = {"redis-8.8": "node:redis-8.8", "endpoint": "endpoint:1", "client": "client:1"}
 HANG_SECONDS = 90
 
 
@@ -39,7 +41,24 @@ class Sites:
         self.standby.write_spec({**STANDBY, "standby_of": {"stack": self.source.name}, **fields})
 
     def docker(self, stack: Stack, verb: str, node: str, *words: str) -> str:
-        return self.machines.docker("a" if stack is self.source else "b", verb, f"redis-{stack.name}-{node}", *words)
+        host = stack.access().inventory.node(node).host
+        (name,) = (name for name, address in ADDRESSES.items() if address == host)
+        return self.machines.docker(name, verb, f"redis-{stack.name}-{node}", *words)
+
+    def crash(self, stack: Stack, node: str) -> None:
+        """Kill the server's process, and wait until a new one answers."""
+        access = stack.access()
+        before = ask(access, node, "INFO")
+        kill = f"(sleep 0.2; kill -KILL {before['process_id']}) >/dev/null 2>&1 &"  # `exec` must end before its container
+        self.docker(stack, "exec", node, "sh", "-c", kill)
+
+        def missing():
+            info = observe(access).of(node).info
+            if not info and self.docker(stack, "inspect", node, "--format={{.State.Status}}").strip() == "exited":
+                self.docker(stack, "start", node)  # Docker does not restart the nodes of every topology
+            return "" if info and info.run_id != before["run_id"] else "no new server"
+
+        wait_until(f"the restart of {node}", missing, HANG_SECONDS, 0.5)
 
     def script_at_standby(self, name: str, *arguments: str) -> Result:
         """Run a command on the standby's own host."""
@@ -104,38 +123,79 @@ def promote(stack: Stack, *options: str) -> dict:
     return json.loads(stack.script("promote", "--json", *options).ok().output)
 
 
-def declare_sites(machines: Machines, folder: Path, name: str) -> Sites:
-    def stack(name: str, host: str) -> Stack:
-        env = {**machines.environment, "DOCKER_HOST": HOSTS[host]["docker"], "XDG_STATE_HOME": str(folder / "user")}
-        return Stack(name, folder, folder / f"{name}.yaml", extra_env=env)
-
-    return Sites(machines, stack(name, "a"), stack(f"{name}-dr", "b"))
+def missing_at(stack: Stack, ledger) -> list[str]:
+    access = stack.access()
+    with node_client(access, access.inventory.node("node-1"), "reader", decode_responses=True) as client:
+        return missing_in(client, ledger)
 
 
-def prepare_sites(sites: Sites) -> None:
-    archive = sites.source.folder / "images.tar"
-    for name in IMAGES:
+def wait_for_status(stack: Stack, sentence: str) -> None:
+    def missing():
+        said = " ".join(stack.script("status").text.split())
+        return "" if sentence in said else said
+
+    wait_until(f"`status` to say {sentence!r}", missing, HANG_SECONDS)
+
+
+def assert_follows(sites: Sites, prefix: str) -> None:
+    sites.wait_in_sync()
+    ledger = fill(sites.source.access(), prefix, 100)
+    sites.wait_in_sync()
+    assert missing_at(sites.standby, ledger) == []
+
+
+def is_paused(access, node: str) -> bool:
+    """Whether a write hangs there. Replicas accept PUBLISH too, and a pause holds it back."""
+    try:
+        ask(access, node, "PUBLISH", "probe", "")
+    except redis.TimeoutError:
+        return True
+    return False
+
+
+def load_images(machines: Machines, host: str, spec: Mapping, *others: str) -> None:
+    """Copy the images of a spec, and `others` such as `client`, from this machine's engine."""
+    engine = f"{spec['engine'].get('name', 'redis')}-{spec['engine']['version']}"
+    tags = {engine: f"node:{engine}"} | {name: f"{name}:1" for name in {*others, *spec.keys() & {"endpoint", "monitoring"}}}
+    for name in tags:
         build_image(name)
-    subprocess.run(["docker", "save", "-o", archive, *(f"redis-topologies/{image}" for image in IMAGES.values())], check=True)
-    for host in "ab":
-        sites.machines.docker(host, "load", "-i", str(archive))
-    archive.unlink()
-    sites.source.write_spec(SOURCE)
-    sites.declare_standby()
-    sites.source.prepare()
-    sites.standby.prepare()
+    with tempfile.TemporaryDirectory() as folder:
+        archive = f"{folder}/images.tar"
+        subprocess.run(["docker", "save", "-o", archive, *(f"redis-topologies/{tag}" for tag in tags.values())], check=True)
+        machines.docker(host, "load", "-i", archive)
 
 
 @contextmanager
-def two_sites(folder: Path) -> Iterator[Sites]:
-    """Both are up. They are removed with their hosts."""
-    with three_hosts(folder / "hosts", 2) as machines:
-        sites = declare_sites(machines, folder, fresh_name("site"))
+def declared_sites(folder: Path, source: Mapping, standby: Mapping, *images: str) -> Iterator[Sites]:
+    """Neither is up yet. They are removed with their hosts."""
+    specs = dict.fromkeys(source.get("hosts", "a"), source) | {"b": standby}
+    with three_hosts(folder / "hosts", len(specs)) as machines:
+
+        def stack(name: str, host: str) -> Stack:
+            env = {**machines.environment, "DOCKER_HOST": FOUR_HOSTS[host]["docker"], "XDG_STATE_HOME": str(folder / "user")}
+            return Stack(name, folder, folder / f"{name}.yaml", extra_env=env)
+
+        name = fresh_name("site")
+        sites = Sites(machines, stack(name, "a"), stack(f"{name}-dr", "b"))
         try:
-            prepare_sites(sites)
-            sites.source.script("up").ok()
-            sites.standby.script("up").ok()
+            for host, spec in specs.items():
+                load_images(machines, host, spec, *images)
+            sites.source.write_spec(source)
+            sites.declare_standby(**standby)
+            sites.source.prepare()
+            sites.standby.prepare()
             yield sites
         finally:
-            for stack in (sites.source, sites.standby):
-                stack.stack_file.unlink(missing_ok=True)
+            for made in (sites.source, sites.standby):
+                made.stack_file.unlink(missing_ok=True)
+
+
+@contextmanager
+def two_sites(folder: Path, source: Mapping, standby: Mapping, *images: str) -> Iterator[Sites]:
+    """Both are up."""
+    with declared_sites(folder, source, standby, *images) as sites:
+        if "hosts" in source:
+            sites.source.script("hosts", "join").ok()
+        sites.source.script("up").ok()
+        sites.standby.script("up").ok()
+        yield sites

@@ -32,9 +32,10 @@ def main(
     if done.record:
         other = done.record.other_site
         report(f"last heard from {other}: {heard or 'unknown'}; has all its writes until: {synced or 'unknown'}")
+    if done.standby is None:
         report(
-            f"warning: {other} takes writes whenever it runs, so keep applications away from it. When it is back, "
-            f"`redis-topologies status --stack {stack}` says what to do"
+            f"warning: writes at the old site are paused only while {stack} reaches it, so keep applications away from it. "
+            f"Whenever it runs, `redis-topologies status --stack {stack}` says what to do"
         )
     pause = done.pause_seconds and round(done.pause_seconds, 3)
     if as_json:

@@ -5,7 +5,7 @@ Nothing is changed. What is wrong with the stack is decided in `problems.py`.
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from topologies import real_time as time
@@ -285,11 +285,19 @@ def _state(node: NodeEntry, answer: NodeState | ToolkitError) -> NodeState:
     return answer
 
 
+def _without_false_standby(server: ServerInfo, login: str) -> ServerInfo:
+    """A replica that follows a node with its own stack's login is no standby, even if somebody has set `replica-announced no`."""
+    link = server.replication
+    if link.is_standby and login == "replication" and (link.primary_address, link.primary_port) != PLACEHOLDER:
+        return replace(server, replication=replace(link, is_standby=False, standby_lag_seconds=None))
+    return server
+
+
 def _ask_node(link: Link, inventory: Inventory) -> NodeState:
     if link.node.is_sentinel:
         service = inventory.sentinel.service if inventory.sentinel else ""
         return NodeState(link.node.name, sentinel=_ask_sentinel(link, service), certificate=link.certificate)
-    commands = [["CONFIG", "GET", IDENTITY_PARAMETER, "save"], ["INFO", *INFO_SECTIONS]]
+    commands = [["CONFIG", "GET", IDENTITY_PARAMETER, "save", "masteruser"], ["INFO", *INFO_SECTIONS]]
     if inventory.topology == "cluster":
         commands[0] += [NODE_TIMEOUT, MIN_REPLICAS]
         commands += [["CLUSTER", "MYID"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]]
@@ -307,7 +315,7 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
         my_id, nodes, state = (text(_value(part)) for part in cluster)
         view = cluster_view(my_id, nodes, state, timeout_ms)
     unconfirmed = str(parameters.get(MIN_REPLICAS, "")) == str(NOBODY_HAS)
-    server = server_info(text(_value(info)))
+    server = _without_false_standby(server_info(text(_value(info))), str(parameters.get("masteruser", "")))
     libraries = _ask_libraries(link) if inventory.topology == "cluster" and server.function_libraries else {}
     return NodeState(
         link.node.name,

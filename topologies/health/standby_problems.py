@@ -21,7 +21,7 @@ def role_problems(observation: Observation) -> Iterator[Problem]:
 
 
 def link_problems(observation: Observation) -> Iterator[Problem]:
-    """These are no problems of the shape: a standby can be changed while its source is away."""
+    """These do not block `up`: a standby can be changed while its source is away."""
     for node in observation.nodes if observation.is_standby else ():
         if not (node.is_standby and (link := node.replication)):
             continue

@@ -1,8 +1,11 @@
 # A node that has not been in sync since its start may have files of any age. If it were promoted, the nodes with newer data would copy it.
 # So it starts with a parameter that bars its promotion, and gets the declared value once it is in sync.
 
-# A node of a standby is promoted by a person only. Its server has saved this mark together with its role.
-is_standby() { [ -e "$DATA/site/link" ] && grep -qsx 'replica-announced no' "$DATA/server.conf"; }
+# Only a person promotes a node of a standby. Such a node is not announced, and lacks the login of its own stack or follows nobody.
+is_standby() {
+    [ -e "$DATA/site/link" ] && grep -qsx 'replica-announced no' "$DATA/server.conf" &&
+        grep -qxE '(master|primary)user "?(nobody|backup)"?|replicaof 127.0.0.1 1' "$DATA/server.conf"
+}
 
 # "PARAMETER BARRING_VALUE DEFAULT", or nothing. A cluster elects no such replica, unless the spec has turned that check off.
 promotion_bar() {

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Runs beside each data node of a standby, and keeps it linked to the other site (docs/decisions/standby.md).
-# usage: standby.sh NODE_DIRECTORY start | stop | probe
+# usage: standby.sh NODE_DIRECTORY start | stop | probe | fence
 set -u
 # shellcheck disable=SC2034 # common.sh reads it
 config=$1 TLS=tls
@@ -8,23 +8,27 @@ config=$1 TLS=tls
 shared=${config%/*}/$KIND
 . "${0%/*}/common.sh"
 . "${0%/*}/standby_choice.sh"
+. "${0%/*}/standby_fence.sh"
 umask 077
 
-SITE=$DATA/site # topologies/standby/site.py writes `link`, `ca.crt` and `accept`, and reads `state`
-PID_FILE=/tmp/standby.pid
+SITE=$DATA/site # topologies/standby/site.py writes `link`, `ca.crt`, `accept` and `fence`, and reads `state`
+HELD=$SITE/held.rdb
 PROBE_SECONDS=3
 CONNECT_CENTISECONDS=90 # less than the second after which TCP tries again, and might reach a restarted server
 
-# probe_node HOST:PORT: writes the INFO of a node of the other site to ANSWERS, in the background.
-probe_node() {
+# ask_other_site HOST:PORT COMMAND…
+ask_other_site() {
+    host=${1%:*} port=${1#*:}
+    shift
     REDISCLI_AUTH=$SOURCE_PASSWORD VALKEYCLI_AUTH=$SOURCE_PASSWORD timeout "$PROBE_SECONDS" "$client" --tls --cacert "$SITE/ca.crt" \
-        --user backup -h "${1%:*}" -p "${1#*:}" INFO server persistence replication keyspace > "$ANSWERS/$1" 2>&1 &
+        --user backup -h "$host" -p "$port" "$@" 2>&1
 }
 
-# SOURCE_NODES has a word for each node: ANNOUNCED_ADDRESS=HOST:PORT.
+probe_node() { ask_other_site "$1" INFO server persistence replication keyspace > "$ANSWERS/$1"; }
+
 probe() {
     . "$SITE/link"
-    for entry in $SOURCE_NODES; do probe_node "${entry#*=}"; done
+    for address in $SOURCE_NODES; do probe_node "$address" & done
     wait
 }
 
@@ -55,9 +59,9 @@ disconnect() {
 
 # One attempt, right after a last look at the target: it may have died since the probe, and be restarting with other data.
 connect() {
-    read_info "$target" && checked=$run_id
+    read_info "$target" && checked=$run_id checked_history=$id
     [ "$(me REPLICAOF 127.0.0.1 1 | cut -c 1-2)" = OK ] && give_login &&
-        probe_node "$target" && wait && read_info "$target" && [ "$run_id" = "$checked" ] &&
+        probe_node "$target" && read_info "$target" && [ "$run_id" = "$checked" ] &&
         me REPLICAOF "${target%:*}" "${target#*:}" >/dev/null
     followed=$target
     if await_link; then take_login && say "following $target"; else disconnect; fi
@@ -66,7 +70,7 @@ connect() {
 
 centiseconds() { read -r up _ < /proc/uptime && echo $((${up%.*} * 100 + 1${up#*.} - 100)); }
 
-# A handshake may wait long for a snapshot, but it is with the server that was checked.
+# A handshake has no time limit: it may wait long for a snapshot, and its connection leads to the server that was checked.
 await_link() {
     latest=$(($(centiseconds) + CONNECT_CENTISECONDS))
     while :; do
@@ -80,16 +84,30 @@ await_link() {
     done
 }
 
-# Saves the data beside the copies of kept_files.sh, whose own would lack what is only in memory.
-keep_data() {
+# Writes a snapshot to HELD, which a full copy does not replace.
+hold_data() {
     disconnect
     me BGSAVE | grep -q started || return
     until saved=$(me INFO persistence) && [ "$(echo "$saved" | field rdb_bgsave_in_progress)" = 0 ]; do sleep 0.1; done
-    kept=$DATA/kept/$(date -u +%Y%m%dT%H%M%SZ)
-    [ "$(echo "$saved" | field rdb_last_bgsave_status)" = ok ] && mkdir -p "$kept" && ln "$DATA/dump.rdb" "$kept/" || return
+    [ "$(echo "$saved" | field rdb_last_bgsave_status)" = ok ] && ln -f "$DATA/dump.rdb" "$HELD" || return
     grep -q '^save [0-9]' "$shared/declared.conf" || rm "$DATA/dump.rdb"
-    rm -rf "$DATA/pinned"
-    say "the other site may lack writes that this node has: kept in $kept"
+}
+
+keep_held_data() {
+    kept=$DATA/kept/$(date -u +%Y%m%dT%H%M%SZ)
+    mkdir -p "$kept" && mv "$HELD" "$kept/dump.rdb" || return
+    rm -rf "$DATA/pinned" # or kept_files.sh would keep the same data again
+    say "the other site may lack writes that this node had: kept in $kept"
+}
+
+# The target can change its data between the last check and the connection. So the data is on disk before every attempt:
+# kept_files.sh holds an append-only file, and a node without one saves a snapshot.
+needs_snapshot() { [ -n "$continues" ] && [ -z "$own_log" ] && [ "$own_keys" -gt 0 ] && [ ! -e "$HELD" ]; }
+
+# Deletes that snapshot if the link has brought the history that was checked, and keeps it otherwise.
+release_held_data() {
+    [ -e "$HELD" ] && [ "$link" = up ] || return 0
+    if [ "$history" = "$checked_history" ]; then rm "$HELD"; else keep_held_data; fi
 }
 
 act() {
@@ -98,11 +116,12 @@ act() {
             take_login
             [ "$link,$history" != "up,$source_history" ] || judged=-
             ;;
-        connect) connect ;;
-        keep) if keep_data; then judged=kept:$source_run; else decision=unsaved; fi ;;
-        smaller) judged=smaller && disconnect ;;
+        connect) if ! needs_snapshot || hold_data; then connect; else decision=unsaved; fi ;;
+        keep) if hold_data && keep_held_data; then judged=kept:$source_run; else decision=unsaved; fi ;;
+        older) judged=older && disconnect ;;
         *) disconnect ;;
     esac
+    release_held_data
 }
 
 # The node has every write until `synced_at`, because it has passed the offset that the other site's primary had then.
@@ -127,7 +146,7 @@ publish() {
 }
 
 follow() {
-    has_login=yes sample=''
+    has_login=yes sample='' checked_history=''
     trap 'take_login; me CONFIG SET replica-priority 0 >/dev/null; exit' TERM
     read -r _ judged history position synced_at heard_at 2>/dev/null < "$SITE/state" || judged=- history=- position=0 synced_at=0 heard_at=0
     while :; do
@@ -144,25 +163,29 @@ follow() {
     done
 }
 
-is_running() { read -r pid 2>/dev/null < "$PID_FILE" && grep -qs standby.sh "/proc/$pid/cmdline"; }
+is_running() { read -r pid 2>/dev/null < "/tmp/standby-$1.pid" && grep -qs standby.sh "/proc/$pid/cmdline"; }
+
+# run_once FUNCTION: in the background, unless it runs already.
+run_once() {
+    is_running "$1" && return
+    [ -w /proc/1/fd/1 ] && log=/proc/1/fd/1 || log=/dev/null
+    "$1" >> "$log" 2>&1 &
+    echo $! > "/tmp/standby-$1.pid"
+}
 
 ANSWERS=/tmp/standby-$2
 mkdir -p "$ANSWERS"
 case $2 in
-    start)
-        is_running && exit
-        [ -w /proc/1/fd/1 ] && log=/proc/1/fd/1 || log=/dev/null
-        follow >> "$log" 2>&1 &
-        echo $! > "$PID_FILE"
-        ;;
+    start) run_once follow ;;
+    fence) true > "$SITE/fence" && run_once fence ;;
     stop)
-        ! is_running || kill "$pid"
-        while is_running; do sleep 0.02; done
+        ! is_running follow || kill "$pid"
+        while is_running follow; do sleep 0.02; done
         ;;
     probe)
         probe
-        for entry in $SOURCE_NODES; do
-            grep -q ^role: "$ANSWERS/${entry#*=}" || { echo "it cannot reach ${entry#*=}. $(head -n 1 "$ANSWERS/${entry#*=}")" && exit 1; }
+        for address in $SOURCE_NODES; do
+            grep -q ^role: "$ANSWERS/$address" || { echo "it cannot reach $address. $(head -n 1 "$ANSWERS/$address")" && exit 1; }
         done
         ;;
 esac

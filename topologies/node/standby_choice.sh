@@ -2,19 +2,24 @@
 # shellcheck disable=SC2034 # standby.sh reads them
 CR=$(printf '\r')
 MIN_KEYS_PERCENT=90
-ACK_SECONDS=5      # a replica that has not reported to its primary for longer is cut off from it
+HEARTBEAT_SECONDS=3 # the precision of `complete-until` (standby_source.sh): its period, and three clocks in whole seconds
+CUT_OFF_SECONDS=5 # of silence between a primary and its replica
 STALLED_SECONDS=12 # a primary pings every 10 s
 
-# read_info NAME: `role` is empty without an answer. `replicas` are the announced addresses of those in sync.
+# read_info NAME: `role` is empty without an answer. `replicas` counts those in sync, without the nodes of a standby.
 read_info() {
     role='' run_id='' id='' former_id='' fork_offset=0 offset=0 upstream='' state=down io_seconds=0 keys=0 version=0
-    announced=1 backlog=0 priority=0 replicas=' ' counts_replicas='' is_busy=''
+    announced=1 backlog=0 priority=0 replicas=0 counts_replicas='' is_busy='' has_log='' clock=0 uptime=0 complete_until=0
     while IFS=":$CR" read -r name value _; do
         case $name in
             role) role=$value ;;
             run_id) run_id=$value ;;
             redis_version | valkey_version) minor=${value#*.} && version=$((${value%%.*} * 1000 + ${minor%%.*})) ;;
             loading | master_sync_in_progress) [ "$value" = 0 ] || is_busy=yes ;;
+            server_time_usec) clock=${value%??????} ;;
+            uptime_in_seconds) uptime=$value ;;
+            config_file) case $value in /tmp/complete-until-*) value=${value%/*} && complete_until=${value##*-} ;; esac ;;
+            aof_enabled) [ "$value" = 0 ] || has_log=yes ;;
             master_host) upstream=$value ;;
             master_port) upstream=$upstream:$value ;;
             master_link_status) state=$value ;;
@@ -30,7 +35,7 @@ read_info() {
             db[0-9]*) value=${value#keys=} && keys=$((keys + ${value%%,*})) ;;
             slave[0-9]*)
                 lag=${value##*,lag=} value=${value#ip=}
-                case $value in [0-9]*state=online*) [ "${lag%%,*}" -gt "$ACK_SECONDS" ] || replicas="$replicas${value%%,*} " ;; esac
+                case $value in [0-9]*state=online*) [ "${lag%%,*}" -gt "$CUT_OFF_SECONDS" ] || replicas=$((replicas + 1)) ;; esac
                 ;;
         esac
     done < "$ANSWERS/$1"
@@ -40,7 +45,7 @@ read_info() {
 # A server forgets its replication id and offset at a restart. Then `history` and `position` stay as they were recorded.
 read_self() {
     read_info self
-    link=$state followed=$upstream silence=$io_seconds own_keys=$keys own_version=$version own_priority=$priority
+    link=$state followed=$upstream silence=$io_seconds own_keys=$keys own_version=$version own_priority=$priority own_log=$has_log
     [ -z "$is_busy" ] || link=copying
     if [ "$link" = up ] || [ "$offset" -gt 1 ]; then history=$id position=$offset; fi
 }
@@ -48,28 +53,27 @@ read_self() {
 # Sets `primary`: of several, the one with the most replicas. False when there is none, or a tie.
 find_primary() {
     primary='' backers=0 members=0
-    for entry in $SOURCE_NODES; do
+    for address in $SOURCE_NODES; do
         members=$((members + 1))
-        read_info "${entry#*=}"
+        read_info "$address"
         [ "$role,$is_busy" = master, ] || continue
-        # shellcheck disable=SC2086 # counts the words
-        set -- itself $replicas
-        [ $# -ne "$backers" ] || primary=''
-        [ $# -le "$backers" ] || primary=${entry#*=} backers=$#
+        [ $((replicas + 1)) -ne "$backers" ] || primary=''
+        [ "$replicas" -lt "$backers" ] || primary=$address backers=$((replicas + 1))
     done
     [ -n "$primary" ]
 }
 
-# Sets `target`. A replica's replicas count for neither min-replicas-to-write nor WAIT, so the primary is the last resort, and
-# only if it demands no replicas. A replica that is behind this node would answer with a full copy.
+# Sets `target`, if possible to a replica: its followers count for neither min-replicas-to-write nor WAIT. A primary that demands
+# replicas is never the target. Nor is a replica that is behind this node, because it would answer with a full copy.
 find_target() {
-    in_sync=$replicas target=$primary
+    target=$primary
     [ -z "$counts_replicas" ] || target=''
-    for entry in $SOURCE_NODES; do
-        case $in_sync in *" ${entry%=*} "*) read_info "${entry#*=}" ;; *) continue ;; esac
+    for address in $SOURCE_NODES; do
+        read_info "$address"
         [ "$state,$id" = "up,$source_history" ] || continue
+        [ "$io_seconds" -le "$CUT_OFF_SECONDS" ] || [ "$offset" -ge "$previous_offset" ] || continue
         [ -z "$continues" ] || [ "$offset" -ge "$position_before" ] || continue
-        target=${entry#*=}
+        target=$address
         [ "$target" != "$followed" ] || break
     done
     [ -n "$target" ]
@@ -81,11 +85,10 @@ is_only_slow() { [ "$link" = up ] && [ "$silence" -le 1 ] && [ -e "$ANSWERS/$fol
 # After a cut, TCP may wait long before it sends again. A new link is faster, unless it would need a full copy.
 is_stalled() { [ "$silence" -gt "$STALLED_SECONDS" ] && [ "$position" -ne "$source_offset" ] && [ $((source_offset - position)) -lt $((source_backlog / 2)) ]; }
 
-# Sets `decision`: `stay`; `connect` to `target`; `keep` the data aside first; or follow nobody, to `wait`, or because the
-# other site has a `newer` engine or much `smaller` data. `judged` is the verdict on a foreign history: `smaller`, `accepted` or `kept:RUN_ID`.
-# The replication id would not do there: it changes when a primary gets its first replica.
+# Sets `decision`: `stay`; `connect` to `target`; `keep` the data aside first; `wait`; or refuse a `newer` engine or `older` data.
+# `judged` remembers the verdict on another history: `older`, `accepted` or `kept:RUN_ID`.
 decide() {
-    source_history='' continues='' decision=stay
+    source_history='' continues='' decision=stay previous_offset=${source_offset:-0}
     if ! find_primary; then
         [ "$link" != down ] || decision='wait'
         return
@@ -107,15 +110,25 @@ decide() {
     fi
 }
 
-# Every restart of a primary begins a new history, so that alone is no reason to stop. A refusal lasts: applications refill an
-# empty primary.
+# True when the primary has started since this node was last in sync, with files that end before that time. Only durations are
+# compared, so the sites need no common clock. A site that has just become the standby has not been in sync yet.
+has_gap() {
+    read_info "$primary"
+    unsynced=$((asked_at - synced_at))
+    [ "$synced_at" -gt 0 ] && [ "$uptime" -le $((unsynced + PROBE_SECONDS)) ] &&
+        [ $((clock - complete_until)) -gt $((unsynced + HEARTBEAT_SECONDS)) ]
+}
+
+# A failover and a restart both begin a new history. A refusal lasts, because applications refill an empty primary.
 judge_foreign_history() {
     if [ "$judged" = accepted ]; then
         decision=keep
-    elif [ "$judged" = smaller ] || [ $((source_keys * 100)) -lt $((own_keys * MIN_KEYS_PERCENT)) ]; then
-        decision=smaller
+    elif [ "$judged" = older ] || [ $((source_keys * 100)) -lt $((own_keys * MIN_KEYS_PERCENT)) ]; then
+        decision=older
     elif [ $((backers * 2)) -lt "$members" ]; then
         decision='wait' # it may have been replaced by a node that does not answer here
+    elif has_gap; then
+        decision=older
     else
         decision=keep
     fi

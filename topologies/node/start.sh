@@ -28,6 +28,8 @@ else
     . "$scripts/modules.sh"
     . "$scripts/last_offset.sh"
     . "$scripts/crash.sh"
+    . "$scripts/standby_source.sh"
+    server_conf=$(dated_server_conf)
     set_aside_unused_files
     repair_cluster_state
     fail_over_after_crash
@@ -39,7 +41,7 @@ else
     rm -f "$LAST_OFFSET"
     start_recording_offsets
     # shellcheck disable=SC2046 # one argument for each word
-    set -- "$(server_binary)" "$DATA/server.conf" $(module_arguments)
+    set -- "$(server_binary)" "$server_conf" $(module_arguments)
 fi
 
 # Redis loads hash fields wrongly from commands whose expiry has passed by then (topologies/advice/field_expiry.py), but not from
@@ -77,6 +79,7 @@ server=$!
 if [ "$KIND" != sentinel ]; then # logins first: a primary that accepts writes lets every application in
     { [ -z "$held" ] || await_answer; allow_password_login; [ -z "$held" ] || confirm_primary; } &
     allow_promotion_when_synced &
+    serve_other_site &
     watch_files &
     watcher=$!
 fi

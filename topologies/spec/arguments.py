@@ -356,9 +356,14 @@ class StandbyOfArgs(TypedDict, total=False):
 
     stack: Required[str]
     """the name of the source, for example shop"""
+    addresses: Sequence[str] | None
+    """if another machine manages the source: `HOST:PORT` of each of its data nodes"""
+    ca_file: str | None
+    """with `addresses`: a file with the source's CA"""
+    password_file: str | None
+    """with `addresses`: a file with the password of the source's user `backup`"""
     outputs: str | None
-    """if another machine or project manages the source: a file with its addresses, CA and passwords, from `pulumi stack
-    output --json --show-secrets`"""
+    """instead of these three: a file from `pulumi stack output --json --show-secrets`"""
 
 
 class TlsSettingsArgs(TypedDict, total=False):

@@ -185,9 +185,8 @@ class SpecStack(Stack):
         if not self.project.is_built_in:
             return load_spec(file, _overrides(settings), self.project.root)
         spec = load_spec(file, _overrides(settings), file.parent)
-        if (source := spec.standby_of) and source.outputs:  # Pulumi runs in another folder
-            source = source.model_copy(update={"outputs": str(file.parent / Path(source.outputs).expanduser())})
-            spec = spec.model_copy(update={"standby_of": source})
+        if spec.standby_of:  # Pulumi runs in another folder
+            spec = spec.model_copy(update={"standby_of": spec.standby_of.relative_to(file.parent)})
         if spec.tls.ca:
             absolute = spec.tls.model_copy(update={"ca": str(file.parent / Path(spec.tls.ca).expanduser())})
             return spec.model_copy(update={"tls": absolute})

@@ -6,8 +6,9 @@ from pathlib import PurePosixPath
 from topologies.byte_sizes import MIB, write_bytes
 from topologies.errors import InvalidInput
 from topologies.plan.memory import SERVER, container_limit
+from topologies.servers.replies import ServerInfo
 from topologies.spec.checks.standby import site_findings
-from topologies.spec.engine_versions import reads_data_of, release
+from topologies.spec.engine_versions import Release, reads_data_of, release
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import DEFAULT_DATABASES, Inventory
 
@@ -19,19 +20,33 @@ def require_compatible(stack: str, spec: Spec, source: Inventory) -> None:
         raise InvalidInput(f"stack {stack} cannot be the standby of {source.stack}:", reasons)
 
 
-def _shortfalls(spec: Spec, source: Spec) -> Iterator[str]:
-    reader, writer = (release(engine.name, engine.version) for engine in (spec.engine, source.engine))
-    if not reads_data_of(reader, writer):
+def require_fits_server(stack: str, spec: Spec, source: str, primary: ServerInfo, addresses: int) -> None:
+    """Like `require_compatible`, by the INFO of the source's primary, which shows no users."""
+    writer = release(primary.engine, primary.version)
+    reasons = list(_data_shortfalls(spec, writer, primary.maxmemory_bytes, primary.highest_database + 1))
+    if addresses < (nodes := len(primary.replication.replicas) + 1):
+        reasons.append(f"the source has {nodes} data nodes, and any can become primary; list them all in standby_of.addresses")
+    if reasons:
+        raise InvalidInput(f"stack {stack} cannot be the standby of {source}:", tuple(reasons))
+
+
+def _data_shortfalls(spec: Spec, writer: Release, maxmemory: int, databases: int) -> Iterator[str]:
+    if not reads_data_of(reader := release(spec.engine.name, spec.engine.version), writer):
         yield f"its engine is {reader}, which cannot read the data of {writer}; use that engine"
+    if spec.memory.maxmemory < maxmemory:
+        yield f"it has less memory; set memory.maxmemory to {write_bytes(maxmemory)}"
+    if _databases(spec) < databases:
+        yield f"it has fewer databases; set parameters.databases to {databases}"
+
+
+def _shortfalls(spec: Spec, source: Spec) -> Iterator[str]:
+    writer = release(source.engine.name, source.engine.version)
+    yield from _data_shortfalls(spec, writer, source.memory.maxmemory, _databases(source))
     if missing := _modules(source) - _modules(spec):
         yield f"it lacks the modules {', '.join(sorted(missing))}; use the same image and engine.modules"
-    if spec.memory.maxmemory < source.memory.maxmemory:
-        yield f"it has less memory; set memory.maxmemory to {write_bytes(source.memory.maxmemory)}"
     # Only the container of a node without replicas can lack this room.
     if source.replication.replica_buffer > (room := container_limit(source) - source.memory.maxmemory - SERVER):
         yield f"a slow link could exhaust the source's memory; there, set replication.replica_buffer to {room // MIB // 2}mb"
-    if _databases(spec) < _databases(source):
-        yield f"it has fewer databases; set parameters.databases to {_databases(source)}"
     if missing := source.users.keys() - spec.users.keys():
         yield f"it lacks the users {', '.join(sorted(missing))}; add them to `users`"
     if source.password_only_login and not spec.password_only_login:

@@ -1,6 +1,7 @@
 """What `up` does for two sites: it checks the source, links the standby's nodes, and passes new secrets and addresses on."""
 
 from collections.abc import Collection
+from pathlib import Path
 
 from topologies.converge.restart_order import is_copying
 from topologies.converge.wait_until_settled import COPY_SECONDS
@@ -10,11 +11,13 @@ from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
+from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
-from topologies.standby.compatibility import require_compatible
+from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import REFUSALS
 from topologies.standby.roles import into_standby, is_or_becomes_standby, out_of_standby, send, stop_watching
-from topologies.standby.site import Site, answering, is_managed_elsewhere, link_digest, open_source, other_site
+from topologies.standby.site import Site, answering, foreign_source, other_site
+from topologies.standby.source import Source, read_source
 from topologies.waiting import Wait
 
 LINK_SECONDS = 30.0
@@ -27,36 +30,29 @@ def require_source(stack: str, spec: Spec) -> None:
         return
     if spec.standby_of.stack == stack:
         raise InvalidInput(f"standby_of.stack is {stack}, which is this stack; give the standby another name")
-    source = Site(open_source(spec.standby_of))
-    require_compatible(stack, spec, source.inventory)
-    observation = _observe_source(source.access)
-    if spec.standby_of.outputs is None and not source.inventory.declared.standby_of:
-        present = other_site(source.access, source.read(answering(observation)))
-        if present and present.name != stack:
-            raise InvalidInput(f"stack {source.name} has the standby {present.name} already, and can have only one")
-    elif (named := source.inventory.declared.standby_of) and named.stack != stack:
-        raise InvalidInput(f"stack {source.name} is linked to {named.stack}; remove standby_of from its spec, and run `up` on it")
+    if spec.standby_of.is_managed_elsewhere:
+        _require_fit(stack, spec, read_source(spec.standby_of, Path()), needs_all_nodes=bool(spec.standby_of.addresses))
+        return
+    source = Site(find_project(spec.standby_of.stack).stack(spec.standby_of.stack).access())
+    _require_fit(stack, spec, Source.of(source.access))
+    if named := source.inventory.declared.standby_of:
+        if named.stack != stack:
+            raise InvalidInput(f"stack {source.name} is linked to {named.stack}; remove its standby_of, and run `up` on it")
+    elif (present := other_site(source.access, source.read(answering(observe(source.access))))) and present.name != stack:
+        raise InvalidInput(f"stack {source.name} has the standby {present.name} already, and can have only one")
 
 
-def _observe_source(source: Access) -> Observation:
-    """Raises InvalidInput for a wrong password or CA, and Unreachable without a primary."""
-    observation, name = observe(source), source.inventory.stack
-    problems = [str(node.problem) for node in observation.nodes if node.foreign]
-    with Fleet(source, map(source.inventory.node, answering(observation)), user="backup") as fleet:
-        replies = fleet.each(lambda link: link.ask("ROLE")).values()
-    problems += [str(reply) for reply in replies if isinstance(reply, ToolkitError) and not isinstance(reply, Unreachable)]
-    if problems:
-        raise InvalidInput(f"the outputs of the source {name} do not fit its servers: {problems[0]}")
-    if observation.is_standby:
-        raise Unreachable(f"the source {name} is a standby itself; run `redis-topologies promote` on the site with the data")
-    if not any(node.is_primary for node in observation.nodes):
-        reason = next((node.problem for node in observation.nodes if node.problem), "all its nodes are replicas")
-        raise Unreachable(f"the source {name} has no primary that answers: {reason}")
-    return observation
+def _require_fit(stack: str, spec: Spec, source: Source, needs_all_nodes: bool = False) -> None:
+    """Raises InvalidInput unless `stack` can log in to `source` and hold its data, and Unreachable without a primary there."""
+    if source.inventory:
+        require_compatible(stack, spec, source.inventory)
+    primaries = source.primaries(needs_all_nodes)
+    for primary in () if source.inventory else primaries.values():
+        require_fits_server(stack, spec, source.name, primary, len(source.addresses))
 
 
 def place_nodes(fleet: Fleet, access: Access, observation: Observation, report: Report) -> None:
-    """Link the nodes of a standby to the other site. At the site that takes writes, fetch those that missed the promotion."""
+    """Link the nodes of a standby to the other site. At a promoted site, attach the nodes that missed the promotion."""
     site = Site(access)
     if is_or_becomes_standby(observation, site.inventory):
         _link(site, fleet, observation, report)
@@ -76,20 +72,21 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
             f"stack {site.name} has no primary, and a promotion has not reached all its nodes; run that `promote` again"
         )
     try:
-        if (source := other_site(site.access, records)) is None:
+        other = other_site(site.access, records)
+        if (source := Source.of(other.access) if other else foreign_source(site.access)) is None:
             raise Unreachable(f"stack {site.name} is a standby, but its source is not up, or no `standby_of` links the two")
-        at_source = _observe_source(source.access)
+        _require_fit(site.name, site.inventory.declared, source)
     except Unreachable as error:
         if new:
             raise
         site.follower(names, "start")
         report(f"the standby keeps its data and waits: {error}")
         return
-    require_compatible(site.name, site.inventory.declared, source.inventory)
-    site.write_link(names, source.access)
-    if not is_managed_elsewhere(site.access):
-        source.write_link(answering(at_source), site.access)
-        source.forget(answering(at_source), "forced")
+    site.write_link(names, source)
+    if other:
+        there = answering(observe(other.access))
+        other.write_link(there, Source.of(site.access))
+        other.forget(there, "forced", "fence")
     send(fleet, site.access, stop_watching(observation, site.inventory))
     send(fleet, site.access, [into_standby(observation.of(name)) for name in new])
     accepted = [name for name in names if records[name].has_refused_data and site.inventory.declared.change.accept_loss]
@@ -112,7 +109,7 @@ def await_links(
         if is_copying(observation) or any(node.info.persistence.save_in_progress for node in observation.nodes if node.info):
             quiet.restart()
         for name, record in site.read(waiting).items():
-            if record.decision == "smaller" and name not in accepted:
+            if record.decision == "older" and name not in accepted:
                 reason, remedy = REFUSALS[record.decision]
                 raise CheckFailed(f"{name} of {site.name} keeps its data, because {reason}; {remedy.format(stack=site.name)}")
         if not (whole.left and quiet.pause(", ".join(waiting))):
@@ -138,11 +135,13 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
             f"first: `redis-topologies down --stack {site.name} --data delete`"
         )
     try:
-        if is_managed_elsewhere(access) or (other := other_site(access, records)) is None:
+        if (other := other_site(access, records)) is None:
+            if known and not spec.standby_of:  # the user has separated the sites
+                site.forget(names, "fence")
             return
-        site.write_link(names, other.access)
+        site.write_link(names, Source.of(other.access))
         there = observe(other.access)
-        other.write_link(answering(there), access)
+        other.write_link(answering(there), Source.of(access))
         if silent := [node.problem for node in there.nodes if node.problem]:
             raise Unreachable(silent[0])
         require_compatible(other.name, other.inventory.declared, site.inventory)
@@ -151,12 +150,13 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
 
 
 def has_outdated_link(access: Access) -> bool:
-    """Whether the nodes of a standby lack the current addresses, CA or password of the other site. In doubt they do."""
+    """Whether the nodes of a standby lack the current addresses, CA or password of the other site. True if unknown."""
     if not can_be_site(access.inventory.declared) or not (observation := observe(access)).is_standby:
         return False
     try:
         records = Site(access).read(answering(observation))
         other = other_site(access, records)
+        source = Source.of(other.access) if other else foreign_source(access)
     except ToolkitError:  # the convergence reports it
         return True
-    return other is None or any(record.link_digest != link_digest(other.access) for record in records.values())
+    return source is None or any(record.link_digest != source.digest for record in records.values())

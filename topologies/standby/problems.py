@@ -1,15 +1,16 @@
-"""What `status` says about the other site: why a standby refuses to follow it, and whether both take writes."""
+"""What `status` says about the other site: why a standby refuses to follow it, and whether both have a primary."""
 
 from dataclasses import replace
 
-from topologies.errors import ToolkitError
+from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.health.problem_types import PlainProblem
 from topologies.health.standby_problems import STANDBY_LINK, link_problems, link_summary
 from topologies.health.verdict import StackVerdict
 from topologies.stack.inventory import Access
 from topologies.standby.record import REFUSALS, Record
-from topologies.standby.site import Site, answering, is_managed_elsewhere, other_site
+from topologies.standby.site import Site, answering, foreign_source, other_site
+from topologies.standby.source import Source
 
 BOTH_SITES = "both_sites_writable"
 """A kind of problem; part of the `--json` output."""
@@ -21,21 +22,37 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
         records = Site(access).read(answering(observation))
         if observation.is_standby:
             return _with_refusals(judged, records)
+        if source := foreign_source(access):
+            return _with_former_source(judged, source)
         if (other := other_site(access, records)) is None:
             return judged
     except ToolkitError as error:
         return replace(judged, warnings=(*judged.warnings, f"whether another site follows is unknown: {error}"))
-    there = observe(other.access)
+    return _with_standby(judged, observation, observe(other.access), records)
+
+
+def _with_standby(judged: StackVerdict, observation: Observation, there: Observation, records: dict[str, Record]) -> StackVerdict:
     if all(any(node.is_primary for node in site.nodes) for site in (observation, there)):
         is_newer = any(record.was_forced for record in records.values()) or not any(node.keys for node in there.nodes)
-        new, old = (observation.stack, other.name) if is_newer else (other.name, observation.stack)
-        remedy = f"take {old} down" if is_managed_elsewhere(access) else f"redis-topologies promote --stack {new}"
-        problem = PlainProblem(BOTH_SITES, (), f"both sites take writes: {old} does not follow {new}", remedy=remedy)
-        return replace(judged, problems=(problem, *judged.problems))
+        new, old = (observation.stack, there.stack) if is_newer else (there.stack, observation.stack)
+        return _with_two_primaries(judged, old, f"redis-topologies promote --stack {new}")
     if there.is_standby and not any(link_problems(there)):
-        return replace(judged, summary=f"{judged.summary}; {other.name} is its {link_summary(there)}")
-    warning = f"{other.name} does not follow this stack; see `redis-topologies status --stack {other.name}`"
+        return replace(judged, summary=f"{judged.summary}; {there.stack} is its {link_summary(there)}")
+    warning = f"{there.stack} does not follow this stack; see `redis-topologies status --stack {there.stack}`"
     return replace(judged, warnings=(*judged.warnings, warning))
+
+
+def _with_former_source(judged: StackVerdict, source: Source) -> StackVerdict:
+    try:
+        source.primaries()
+    except Unreachable:
+        return replace(judged, warnings=(*judged.warnings, f"{source.name} is away; if it stays down, remove standby_of"))
+    return _with_two_primaries(judged, source.name, f"on its own machine: redis-topologies down --stack {source.name}")
+
+
+def _with_two_primaries(judged: StackVerdict, old: str, remedy: str) -> StackVerdict:
+    problem = PlainProblem(BOTH_SITES, (), f"both sites have a primary, and {old} is the outdated one", remedy=remedy)
+    return replace(judged, problems=(problem, *judged.problems))
 
 
 def _with_refusals(judged: StackVerdict, records: dict[str, Record]) -> StackVerdict:

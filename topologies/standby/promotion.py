@@ -6,7 +6,7 @@ The old site stops taking writes, and has saved that, before the new one begins.
 import logging
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 from topologies.converge.converge import reach_shape
@@ -24,19 +24,22 @@ from topologies.standby.compatibility import require_compatible
 from topologies.standby.linking import await_links
 from topologies.standby.record import Record, best_copy
 from topologies.standby.roles import into_standby, out_of_standby, send, stop_watching
-from topologies.standby.site import Site, answering, is_managed_elsewhere, other_site
+from topologies.standby.site import Site, answering, foreign_source, other_site
+from topologies.standby.source import Source
 from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
 from topologies.waiting import wait_until
 
 PAUSED_SECONDS = 1.0
-"""For the standby to catch up while writes wait. Sentinels take a primary that pauses much longer for dead."""
+"""Time for the standby to catch up while writes wait. Sentinels take a primary that pauses much longer for dead."""
+FENCE_SECONDS = 15
+"""How long a source that is managed elsewhere is paused at first; topologies/node/standby_fence.sh extends that."""
 
 log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True)
 class Promoted:
-    """`standby` is the stack that follows now. A forced promotion has none, but the last `record` of the new primary."""
+    """`standby` is the stack that follows now. After a forced promotion, `record` says what the new primary last heard."""
 
     primary: str
     standby: str | None = None
@@ -66,7 +69,12 @@ class _Side:
 
 
 def promote_by_force(access: Access, report: Report) -> Promoted:
-    """Promote without a word to the other site. Raises CheckFailed when no node has a copy."""
+    """Promote without asking the other site. Raises CheckFailed when no node has a copy."""
+    return _promote_and_fence(access, report)
+
+
+def _promote_and_fence(access: Access, report: Report, source: Source | None = None) -> Promoted:
+    """Promote without demoting the other site. With a `source`, wait for its last writes first."""
     with Fleet(access) as fleet:
         new = _Side(Site(access), fleet)
         records = _records(new)
@@ -77,9 +85,14 @@ def promote_by_force(access: Access, report: Report) -> Promoted:
                 f"--stack {new.name}`"
             )
         with _without_followers(new):
+            began = _drain(source, fleet.links[primary], new.name) if source and not new.primary else None
             if not new.primary:
                 new.site.mark(new.nodes, "forced")
+                new.site.follower(new.nodes, "fence")
+            if began and time.monotonic() - began > FENCE_SECONDS / 2:
+                raise CheckFailed("nothing was promoted, because the pause at the source may end; run the same command again")
             _take_writes(new, primary)
+        pause_seconds = began and time.monotonic() - began
         report(f"{primary} of stack {new.name} is primary")
         reach_shape(fleet, access, report, away=[node.name for node in new.before.nodes if not node.reachable])
         needed = access.inventory.declared.replication.min_replicas_to_write
@@ -88,7 +101,30 @@ def promote_by_force(access: Access, report: Report) -> Promoted:
                 f"{primary} is primary, but refuses writes because replication.min_replicas_to_write is {needed}; bring its "
                 f"replicas back with `redis-topologies up --stack {new.name}`"
             )
-    return Promoted(primary, record=None if new.primary else records[primary])
+    return Promoted(primary, pause_seconds=pause_seconds, record=None if new.primary or source else records[primary])
+
+
+def _drain(source: Source, successor: Link, stack: str) -> float:
+    """Pause writes at the source, and wait until `successor` has them all. Returns when the pause began."""
+    try:
+        primary, *rivals = source.primaries(needs_all_nodes=True)
+    except Unreachable as error:
+        raise Unreachable(f"{error}. If the site is lost, run `redis-topologies promote --stack {stack} --force`") from None
+    unchanged = f"{source.name} still takes the writes; see `redis-topologies status --stack {stack}`"
+    if rivals:
+        raise CheckFailed(f"the source has several primaries. {unchanged}")
+    _catch_up(successor, source.info(primary).replication, CATCH_UP_SECONDS, unchanged)
+    began = time.monotonic()
+    with ExitStack() as undo:
+        for address in sorted(source.addresses, key=lambda address: address != primary):  # a paused replica forwards nothing
+            undo.callback(source.ask, address, "CLIENT", "UNPAUSE")
+            source.ask(address, "CLIENT", "PAUSE", FENCE_SECONDS * 1000, "WRITE")
+            if address == primary:
+                _catch_up(successor, source.info(primary).replication, PAUSED_SECONDS, unchanged)
+        if list(source.primaries(needs_all_nodes=True)) != [primary]:
+            raise CheckFailed(f"the source has just failed over. {unchanged}")
+        undo.pop_all()
+    return began
 
 
 def _is_ordinary_replica(observation: Observation, name: str) -> bool:
@@ -98,6 +134,8 @@ def _is_ordinary_replica(observation: Observation, name: str) -> bool:
 
 def promote(access: Access, report: Report) -> Promoted:
     """Swap the roles of two sites without loss. After a forced promotion, make the old site the standby."""
+    if source := foreign_source(access):
+        return _promote_and_fence(access, report, source)
     with Fleet(access) as fleet:
         new = _Side(Site(access), fleet)
         records = _records(new)
@@ -109,7 +147,7 @@ def promote(access: Access, report: Report) -> Promoted:
             with _without_followers(new):
                 pause_seconds = _swap(new, old, primary)
             report(f"{primary} of stack {new.name} is primary, and {old.name} refuses writes")
-            new.site.forget(new.nodes, "forced", "state")
+            new.site.forget(new.nodes, "forced", "fence", "state")
             other.follower(old.nodes, "start")
             reach_shape(fleet, access, report)
             await_links(other, other_fleet, old.nodes, new.name, report)
@@ -127,8 +165,6 @@ def _records(side: _Side) -> dict[str, Record]:
 
 def _other_site(access: Access, records: dict[str, Record]) -> Site:
     force = f"`redis-topologies promote --stack {access.inventory.stack} --force`"
-    if is_managed_elsewhere(access):
-        raise UsageError(f"saved outputs cannot make the source a standby; stop its applications, take it down, and run {force}")
     try:
         other = other_site(access, records)
     except ToolkitError as error:
@@ -147,9 +183,8 @@ def obstacle(new: Observation, old: Observation, was_forced: bool) -> str | None
     if unsettled:
         return f"stack {unsettled} has no primary, or several; see `redis-topologies status --stack {unsettled}`"
     if not (new.is_standby or old.is_standby or was_forced) and any(node.keys for node in old.nodes):
-        return (
-            f"both sites take writes, and {new.stack} was not promoted last; run `redis-topologies promote --stack {old.stack}`"
-        )
+        remedy = f"run `redis-topologies promote --stack {old.stack}`"
+        return f"both sites have a primary, and {new.stack} was not promoted last; {remedy}"
     return None
 
 
@@ -165,14 +200,14 @@ def prepare_to_follow(site: Site, observation: Observation, other: Site) -> None
     """Raises ToolkitError unless the nodes of `site` can hold the data of `other`, and reach it. No role changes."""
     names = answering(observation)
     require_compatible(site.name, site.inventory.declared, other.inventory)
-    site.write_link(names, other.access)
+    site.write_link(names, Source.of(other.access))
     site.follower(names, "probe")
     site.forget([name for name in names if not observation.of(name).is_standby], "state")
 
 
 @contextmanager
 def _without_followers(side: _Side) -> Iterator[None]:
-    """Links stay open, but no script changes them. After a failure they go on; on a promoted node they end at once."""
+    """Stop the scripts that change links, and start them again after a failure. Open links stay open."""
     names = [name for name in side.nodes if side.before.of(name).is_standby]
     try:
         side.site.follower(names, "stop")
@@ -192,18 +227,18 @@ def _swap(new: _Side, old: _Side, primary: str) -> float | None:
     if old.primary:
         source = old.fleet.links[old.primary]
         unchanged = f"{old.name} still takes the writes; see `redis-topologies status --stack {new.name}`"
-        _catch_up(successor, source, CATCH_UP_SECONDS, unchanged)
-        old.site.forget(old.nodes, "forced")
+        _catch_up(successor, _replication(source), CATCH_UP_SECONDS, unchanged)
+        old.site.forget(old.nodes, "forced", "fence")
         began = time.monotonic()
         with _paused(source):
-            _catch_up(successor, source, PAUSED_SECONDS, unchanged)
+            _catch_up(successor, _replication(source), PAUSED_SECONDS, unchanged)
             _refuse_writes(old)
     else:
         _refuse_writes(old)
     for name in old.nodes:  # only these offsets are final: a pause can expire
         if name == old.primary or not old.primary:
             remedy = f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`"
-            _catch_up(successor, old.fleet.links[name], CATCH_UP_SECONDS, f"{remedy}, if need be with --force")
+            _catch_up(successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, f"{remedy}, if need be with --force")
     _take_writes(new, primary)
     return began and time.monotonic() - began
 
@@ -224,9 +259,8 @@ def _replication(link: Link) -> Replication:
     return server_info(text(link.ask("INFO", "server", "replication"))).replication
 
 
-def _catch_up(follower: Link, source: Link, seconds: float, remedy: str) -> None:
-    """Wait until `follower` has all that `source` has at this moment. Raises CheckFailed."""
-    goal = _replication(source)
+def _catch_up(follower: Link, goal: Replication, seconds: float, remedy: str) -> None:
+    """Wait until `follower` has reached the offset of `goal`. Raises CheckFailed."""
 
     def missing() -> str | None:
         found = _replication(follower)

@@ -10,11 +10,11 @@ ACCEPT = (
     "to give it up: redis-topologies up --stack {stack} --set change.accept_loss=true"
 )
 REFUSALS = {
-    "smaller": ("the other site came back with much less data", ACCEPT),
+    "older": ("the other site came back with older or much less data", ACCEPT),
     "newer": ("the other site has a newer engine", "set the same engine.version, then redis-topologies up --stack {stack}"),
     "unsaved": ("its own data cannot be kept aside", "free some disk space; see redis-topologies logs --stack {stack}"),
 }
-"""Reason and remedy, by the decisions of topologies/node/standby.sh that only a person can end."""
+"""Reason and remedy for each decision of topologies/node/standby.sh that needs a person."""
 
 
 @dataclass(frozen=True)
@@ -39,13 +39,13 @@ def parse_record(text: str) -> Record:
     if len(state := files.get("state", "").split()) != 6:  # missing, or cut short by a power loss
         return Record(name, digest, "forced" in files)
     decision, judged, history, *numbers = state
-    return Record(name, digest, "forced" in files, decision, judged == "smaller", history, *map(int, numbers))
+    return Record(name, digest, "forced" in files, decision, judged == "older", history, *map(int, numbers))
 
 
 def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:
     """The node to promote without the other site; None when none has a whole copy.
 
-    Offsets compare only within one history. That of a node which has refused smaller data counts, else the most recent one.
+    Offsets compare only within one history. A node that has refused older data decides which; otherwise the last one in sync.
     """
     nodes = [node for node in observation.nodes if node.name in records and node.is_standby and not node.loading]
     nodes = [node for node in nodes if node.keys or (records[node.name].synced_at and not node.is_stale)]

@@ -11,7 +11,7 @@ from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
 from topologies.switchover import BARRED, ORDINARY
 
-MARK = ("CONFIG", "SET", "replica-announced", "no", PRIORITY, BARRED)
+MARK = ("CONFIG", "SET", "replica-announced", "no", PRIORITY, BARRED, "masteruser", "nobody")
 """What tells the nodes of a standby from other replicas."""
 SAVE_ROLE = ("CONFIG", "REWRITE")
 

@@ -1,7 +1,10 @@
 """A Sentinel stack and its standalone standby. Each test begins and ends with the source taking the writes."""
 
 import json
+import shutil
+import subprocess
 import time
+from pathlib import Path
 
 import pytest
 import redis
@@ -10,7 +13,18 @@ from tests.drills.drilling import journal_of, run_drill
 from tests.drills.proof import missing_proof
 from tests.live.docker_hosts import ADDRESSES
 from tests.live.ledger import Load, fill, lost, missing_in
-from tests.live.two_sites import HANG_SECONDS, ask, promote, two_sites
+from tests.live.two_sites import (
+    HANG_SECONDS,
+    SOURCE,
+    STANDBY,
+    ask,
+    assert_follows,
+    is_paused,
+    missing_at,
+    promote,
+    two_sites,
+    wait_for_status,
+)
 from tests.waiting import wait_until
 from topologies.converge.hand_back import sole_primary
 from topologies.errors import ExitCode
@@ -18,7 +32,7 @@ from topologies.health.observation import observe
 from topologies.monitoring.kept_connection import Server
 from topologies.monitoring.roles import Roles
 from topologies.servers.connect import open_client
-from topologies.servers.node_connections import Fleet, node_client
+from topologies.servers.node_connections import Fleet
 from topologies.standby.roles import into_standby, send, stop_watching
 
 pytestmark = pytest.mark.full
@@ -26,7 +40,7 @@ pytestmark = pytest.mark.full
 
 @pytest.fixture(scope="module")
 def deployed(tmp_path_factory):
-    with two_sites(tmp_path_factory.mktemp("sites")) as sites:
+    with two_sites(tmp_path_factory.mktemp("sites"), {**SOURCE, "endpoint": {}}, STANDBY, "client") as sites:
         yield sites
 
 
@@ -34,27 +48,6 @@ def deployed(tmp_path_factory):
 def sites(deployed):
     deployed.wait_in_sync()
     return deployed
-
-
-def missing_at(stack, ledger):
-    access = stack.access()
-    with node_client(access, access.inventory.node("node-1"), "reader", decode_responses=True) as client:
-        return missing_in(client, ledger)
-
-
-def wait_for_status(stack, sentence):
-    def missing():
-        said = " ".join(stack.script("status").text.split())
-        return "" if sentence in said else said
-
-    wait_until(f"`status` to say {sentence!r}", missing, HANG_SECONDS)
-
-
-def assert_follows(sites, prefix):
-    sites.wait_in_sync()
-    ledger = fill(sites.source.access(), prefix, 100)
-    sites.wait_in_sync()
-    assert missing_at(sites.standby, ledger) == []
 
 
 def drop_link(sites):
@@ -132,7 +125,7 @@ def test_a_slow_link_shows_as_lag_and_a_planned_promotion_leaves_the_source_alon
     assert sites.full_copies() == copies
 
 
-def test_a_site_that_returns_after_a_forced_promotion_keeps_its_extra_writes_aside(sites):
+def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_extra_writes_aside(sites):
     source = sites.source.access()
     before = fill(source, "before", 500)
     sites.wait_in_sync()
@@ -148,14 +141,52 @@ def test_a_site_that_returns_after_a_forced_promotion_keeps_its_extra_writes_asi
     after = fill(sites.standby.access(), "after", 100)
 
     sites.machines.tell("restart", "1")
-    sites.source.wait_healthy(source, HANG_SECONDS)
-    sites.source.script("status").failed(ExitCode.MISSED).says("both sites take writes", f"promote --stack {sites.standby.name}")
+    wait_until("the old site", lambda: " ".join(node.name for node in observe(source).nodes if not node.reachable), HANG_SECONDS)
+    nodes = [node.name for node in source.inventory.data_nodes]
+    wait_until("the fence", lambda: " ".join(node for node in nodes if not is_paused(source, node)), HANG_SECONDS)
+    sites.source.script("status").failed(ExitCode.MISSED).says(
+        "both sites have a primary", f"promote --stack {sites.standby.name}"
+    )
     sites.source.script("promote").failed(ExitCode.MISSED).says("was not promoted last")
     promote(sites.standby)
     assert missing_at(sites.source, before) + missing_at(sites.source, after) == []
     assert ask(source, "node-1", "GET", "only-at-old-site") is None
     assert sites.docker(sites.source, "exec", "node-1", "sh", "-c", "grep -l only-at-old-site /data/kept/*/dump.rdb")
     promote(sites.source)
+
+
+def test_a_replica_that_somebody_has_hidden_is_no_standby(sites):
+    source = sites.source.access()
+    replica = next(node.name for node in observe(source).nodes if node.info and not node.is_primary)
+    ask(source, replica, "CONFIG", "SET", "replica-announced", "no")
+    ask(source, replica, "CONFIG", "REWRITE")
+    assert not observe(source).of(replica).is_standby
+    sites.crash(sites.source, replica)
+    assert not observe(source).of(replica).is_standby
+
+
+def test_a_source_whose_volume_was_rolled_back_is_refused_although_it_has_every_key(sites):
+    promote(sites.standby)
+    access = sites.standby.access()
+    ask(access, "node-1", "SET", "balance", "old")
+    sites.crash(sites.standby, "node-1")
+    sites.wait_in_sync()
+    folder = sites.machines.docker("b", "volume", "inspect", "--format={{.Mountpoint}}", access.inventory.node("node-1").volume)
+    volume, snapshot = Path(folder.strip()), sites.source.folder / "snapshot"
+    sites.docker(sites.standby, "stop", "node-1")
+    subprocess.run(["cp", "-a", volume, snapshot], check=True)
+    sites.docker(sites.standby, "start", "node-1")
+    sites.wait_in_sync()
+    ask(access, "node-1", "SET", "balance", "new")
+    time.sleep(5)  # the age of the snapshot
+    sites.docker(sites.standby, "stop", "node-1")
+    shutil.rmtree(volume)
+    snapshot.rename(volume)
+    sites.docker(sites.standby, "start", "node-1")
+    wait_for_status(sites.source, "the other site came back with older")
+    promote(sites.source, "--force")
+    promote(sites.source)
+    assert ask(access, "node-1", "GET", "balance") == "new"
 
 
 def test_an_interrupted_promotion_is_finished_and_up_keeps_the_swapped_roles(sites):
@@ -182,7 +213,7 @@ def empty_the_site_that_takes_writes(sites):
     sites.docker(sites.standby, "exec", "node-1", "rm", "-rf", "/data/appendonlydir", "/data/dump.rdb")
     for verb in ("kill", "start"):
         sites.docker(sites.standby, verb, "node-1")
-    wait_for_status(sites.source, "the other site came back with much less data")
+    wait_for_status(sites.source, "the other site came back with older or much less data")
     assert all(node.keys >= len(ledger.acknowledged) for node in observe(sites.source.access()).nodes if node.info)
     assert missing_at(sites.source, ledger) == []
     return ledger

@@ -11,6 +11,8 @@ def info(keys=100, **fields):
     return {
         "redis_version": "8.8.0",
         "run_id": "process",
+        "server_time_usec": 5000_000_000,
+        "uptime_in_seconds": 900,
         "loading": 0,
         "master_replid": "one",
         **fields,
@@ -27,6 +29,11 @@ def replica(of=9, link="up", offset=500, **fields):
     return info(role="slave", master_host="site", master_port=of, master_link_status=link, slave_repl_offset=offset, **fields)
 
 
+def restarted(complete_until):
+    """By the source's clock, this node was last in sync at 4970."""
+    return {**NEW, "uptime_in_seconds": 5, "config_file": f"/tmp/complete-until-{complete_until}/server.conf"}  # noqa: S108
+
+
 DOWN, NEW, STRICT = replica(link="down"), {"master_replid": "two"}, {"min_slaves_good_slaves": 1}
 PROMOTED = {**NEW, "master_replid2": "one", "second_repl_offset": 501}
 STALLED = replica(1, offset=400, master_last_io_seconds_ago=30)
@@ -36,7 +43,7 @@ CASES = {
     "a standalone": (DOWN, [primary()], "connect site:1"),
     "the present replica": (replica(2), [primary(2, 3), replica(), replica()], "stay"),
     "never a primary that counts replicas": (replica(1), [primary(**STRICT), {}], "wait"),
-    "no replica that is cut off": (replica(2), [primary(2, lag=9), replica()], "connect site:1"),
+    "no replica that is cut off": (replica(2), [primary(2, lag=9), replica(master_last_io_seconds_ago=9)], "connect site:1"),
     "no replica that is behind": (DOWN, [primary(2, **STRICT), replica(offset=400)], "wait"),
     "a failover": (DOWN, [{}, primary(3, **PROMOTED), replica(**NEW)], "connect site:3"),
     "a failover that lost writes": (replica(link="down", offset=600), [{}, primary(**PROMOTED)], "keep"),
@@ -49,10 +56,18 @@ CASES = {
     "a stalled link beyond the backlog": (STALLED, [primary(repl_backlog_size=50)], "stay"),
     "a saturated link": (replica(2), [primary(2), {}], "stay"),
     "a copy is under way": (replica(link="down", master_sync_in_progress=1), [primary(**NEW)], "stay"),
-    "a restarted source": (DOWN, [primary(**NEW)], "keep"),
+    "a source that restarted with all its writes": (DOWN, [primary(**restarted(4969))], "keep"),
+    "a source that restarted with every key of an old copy": (DOWN, [primary(keys=200, **restarted(4960))], "older"),
+    "a source that restarted with files of unknown age": (DOWN, [primary(**NEW, uptime_in_seconds=29)], "older"),
+    "a source that restarted with its last snapshot": (DOWN, [primary(**PROMOTED, uptime_in_seconds=2)], "connect site:1"),
+    "a source that restarted with an earlier snapshot": (
+        replica(link="down", offset=600),
+        [primary(**PROMOTED, uptime_in_seconds=2)],
+        "older",
+    ),
     "a loading source": (DOWN, [primary(loading=1, keys=5, **NEW)], "wait"),
-    "an empty source": (DOWN, [primary(keys=0, **NEW)], "smaller"),
-    "an older source": (DOWN, [primary(keys=89, **NEW)], "smaller"),
+    "an empty source": (DOWN, [primary(keys=0, **NEW)], "older"),
+    "an older source": (DOWN, [primary(keys=89, **NEW)], "older"),
     "a source that was flushed": (DOWN, [primary(keys=0)], "connect site:1"),
     "a new node": (replica(link="down", offset=1, keys=0), [primary(**NEW)], "connect site:1"),
     "a restarted node": (replica(link="down", offset=1, master_replid="random"), [primary(keys=0)], "connect site:1"),
@@ -63,8 +78,9 @@ CASES = {
 def decide(folder, own, others, judged="-"):
     for name, fields in {"self": own, **{f"site:{number}": node for number, node in enumerate(others, 1)}}.items():
         (folder / name).write_text("".join(f"{field}:{value}\r\n" for field, value in fields.items()))
-    nodes = " ".join(f"10.0.0.{number}=site:{number}" for number in range(1, len(others) + 1))
+    nodes = " ".join(f"site:{number}" for number in range(1, len(others) + 1))
     script = """. "$0"; ANSWERS=$1 SOURCE_NODES=$2 judged=$3 history=one position=500
+        source_offset=600 synced_at=970 asked_at=1000 PROBE_SECONDS=3
         read_self; position_before=$position; decide; echo $decision; [ $decision != connect ] || echo $target"""
     command = ["sh", "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
     return " ".join(subprocess.check_output(command, stderr=subprocess.STDOUT, text=True).split())
@@ -78,7 +94,7 @@ def test_decision(tmp_path, name):
 
 @pytest.mark.parametrize(
     ("judged", "keys", "expected"),
-    [("smaller", 999, "smaller"), ("accepted", 0, "keep"), ("kept:process", 0, "connect site:1"), ("kept:other", 0, "smaller")],
+    [("older", 999, "older"), ("accepted", 0, "keep"), ("kept:process", 0, "connect site:1"), ("kept:other", 0, "older")],
 )
 def test_a_refusal_lasts_until_it_is_accepted_and_the_data_is_kept(tmp_path, judged, keys, expected):
     assert decide(tmp_path, DOWN, [primary(keys=keys, **NEW)], judged) == expected
@@ -96,7 +112,7 @@ def test_a_refusal_lasts_until_it_is_accepted_and_the_data_is_kept(tmp_path, jud
 def test_a_node_has_the_login_for_one_attempt_at_the_server_that_was_checked(tmp_path, answer, states, expected):
     (tmp_path / "states").write_text("\n".join(states.split()) + "\n")
     functions = (NODE_SCRIPTS / "standby.sh").read_text().partition("umask 077")[2].partition("\nANSWERS=")[0]
-    script = f"""DATA=. PORT=0 target=site:1 running=one; {functions}
+    script = f"""DATA=. PORT=0 target=site:1 running=one id=one; {functions}
         me() {{ echo OK; [ $2 = site ] && echo follow >&2 || echo park >&2; }}
         ask() {{ read -r state <&3; printf '\\n\\n\\n%s\\n' $state; }}
         give_login() {{ echo give >&2; }}; take_login() {{ echo take >&2; }}; read_info() {{ run_id=$running; }}

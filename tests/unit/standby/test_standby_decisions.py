@@ -10,12 +10,14 @@ from topologies.errors import InvalidInput
 from topologies.health.observation import NodeState
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import verdict
-from topologies.servers.replies import Replication
+from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
-from topologies.standby.compatibility import require_compatible
+from topologies.spec.fields.standby import StandbyOf
+from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.promotion import obstacle
 from topologies.standby.record import Record, best_copy, parse_record
+from topologies.standby.source import read_source
 from topologies.throwaway.isolation import isolated
 
 SITE = {"tls": "required", "network": {"address": "192.0.2.1"}, "engine": {"version": "8.0"}}
@@ -42,6 +44,8 @@ def site(*nodes):
         ({"network": {}}, "the other site cannot reach"),
         ({"restore_from": {"stack": "main"}}, "gets its data from its source"),
         ({"parameters": {"replica-priority": 5}}, "set it themselves"),
+        ({"standby_of": {"stack": "main", "addresses": ["site:1"]}}, "add ca_file and password_file"),
+        ({"standby_of": {"stack": "main", "ca_file": "ca", "outputs": "out"}}, "one of the two forms"),
     ],
 )
 def test_a_spec_that_cannot_be_a_standby_is_refused(fields, reason):
@@ -64,6 +68,26 @@ def test_a_spec_that_cannot_be_a_standby_is_refused(fields, reason):
 def test_a_source_that_does_not_fit_is_refused(fields, reason):
     with pytest.raises(InvalidInput, match=reason):
         require_compatible("dr", INVENTORY.declared, inventory_of(**{"topology": "standalone", **SITE, **fields}))
+
+
+@pytest.mark.parametrize("address", ["site", "site:0", "site:70000", "a..b:1", "a b:1", "rediss://site:1", "127.0.0.1:6380"])
+def test_an_address_that_no_node_could_reach_is_refused(address):
+    with pytest.raises(ValueError, match=r"HOST:PORT|loopback"):
+        StandbyOf(stack="main", addresses=[address])
+
+
+@pytest.mark.parametrize(("content", "reason"), [(None, "cannot be read"), (b"\n", "is empty"), (b"x", "PEM"), (b"\xff", "PEM")])
+def test_a_useless_ca_file_is_refused(tmp_path, content, reason):
+    if content:
+        (tmp_path / "ca").write_bytes(content)
+    with pytest.raises(InvalidInput, match=f"standby_of.ca_file .*{reason}"):
+        read_source(StandbyOf(stack="main", addresses=["site:1"], ca_file="ca", password_file="ca"), tmp_path)
+
+
+def test_a_list_of_addresses_that_lacks_a_replica_is_refused():
+    info = server(Replication("primary", 1, "one", replicas=(ConnectedReplica("10.0.0.2", 6380, "online", 1),)), 0)
+    with pytest.raises(InvalidInput, match="has 2 data nodes"):
+        require_fits_server("dr", INVENTORY.declared, "main", info, addresses=1)
 
 
 def test_a_sandbox_follows_no_real_stack():

@@ -20,7 +20,7 @@ from topologies.stack.stack import locks_of
 from topologies.standby.linking import await_links
 from topologies.standby.promotion import prepare_to_follow, promote, promote_by_force
 from topologies.standby.roles import MARK, SAVE_ROLE, send, stop_watching
-from topologies.standby.site import Site, is_managed_elsewhere, other_site
+from topologies.standby.site import Site, other_site
 
 
 class LoseSite(KillAndKeepDown):
@@ -32,7 +32,7 @@ class LoseSite(KillAndKeepDown):
         super().__init__(containers, targets)
         self._site, self._report, self._is_lost = Site(access), report, False
         self._nodes = [node.name for node in access.inventory.data_nodes]
-        standby = None if is_managed_elsewhere(access) else other_site(access, self._site.read(self._nodes))
+        standby = other_site(access, self._site.read(self._nodes))
         if standby is None:
             raise FaultFailed(f"stack {self._site.name} has no standby in this project; see docs/guide/standby.md")
         self._standby = standby

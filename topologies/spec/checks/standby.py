@@ -5,11 +5,18 @@ from collections.abc import Iterator
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import NO_VALUE, SpecFinding, refuse
 
+BY_ADDRESS = ("addresses", "ca_file", "password_file")
+
 
 def standby(spec: Spec) -> Iterator[SpecFinding]:
     if spec.standby_of is None:
         return
     yield from site_findings(spec)
+    given = spec.standby_of.model_dump(include=set(BY_ADDRESS), exclude_none=True)
+    if given and spec.standby_of.outputs:
+        yield refuse("standby_of.outputs", NO_VALUE, f"is given together with {', '.join(given)}", "use one of the two forms")
+    elif given and (missing := [name for name in BY_ADDRESS if name not in given]):
+        yield refuse("standby_of", NO_VALUE, f"has only {' and '.join(given)}", f"add {' and '.join(missing)}")
     if spec.restore_from:
         yield refuse("restore_from", NO_VALUE, "is given but a standby gets its data from its source", "remove it", "standby_of")
 
