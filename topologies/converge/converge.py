@@ -29,7 +29,7 @@ from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
-from topologies.standby.linking import place_nodes, update_standby
+from topologies.standby.linking import place_nodes, step_down_if_replaced, update_standby
 from topologies.standby.roles import decide_standby
 
 BASE_SECONDS = 60.0
@@ -103,6 +103,7 @@ def converge(
     with Fleet(access) as fleet:
         switch_encryption(access, fleet, report, is_other_trust)
         complete = restore_logins_and_addresses(access, fleet, report)
+        step_down_if_replaced(fleet, access, report)
         changes, observation = reach_shape(fleet, access, report, seconds, gone)
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)

@@ -76,7 +76,7 @@ def _restore_connection_parameters(access: Access, fleet: Fleet, report: Report)
     def restore(link: Link) -> list[str]:
         declared = connection_parameters(access, link.node)
         changed = list(differing(declared, live_values(link, declared)))
-        if changed and "no" in live_values(link, ["replica-announced"]).values():
+        if "masteruser" in changed and "no" in live_values(link, ["replica-announced"]).values():
             return []  # on a standby, topologies/node/standby.sh sets them
         if changed:
             link.ensure_ours()

@@ -147,6 +147,7 @@ publish() {
 
 follow() {
     has_login=yes sample='' checked_history=''
+    [ ! -e "$HELD" ] || keep_held_data # an earlier run ended during an attempt
     trap 'take_login; me CONFIG SET replica-priority 0 >/dev/null; exit' TERM
     read -r _ judged history position synced_at heard_at 2>/dev/null < "$SITE/state" || judged=- history=- position=0 synced_at=0 heard_at=0
     while :; do

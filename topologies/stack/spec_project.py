@@ -84,7 +84,7 @@ class SpecProject(Project):
         return Workspace(self.root, variables, any_version=not self.is_built_in)
 
     def _has_stacks(self, backend: Path | None) -> bool:
-        """A remote backend is not asked: there, the configurations that Pulumi has written to count."""
+        """Whether any stack exists. For a remote backend, the local configuration files decide."""
         if backend:
             return any(backend.glob(f".pulumi/stacks/{PROJECT}/*.json"))
         return any(stack.config.file_id() for stack in self.stacks())
@@ -104,11 +104,11 @@ class SpecProject(Project):
         return stack.name, stack.spec()
 
     def stacks_in(self, folder: Path) -> list["SpecStack"]:
-        """Those whose spec is in this folder or below it."""
+        """The stacks whose spec is in this folder or below it."""
         return [stack for stack in self.stacks() if stack.spec_file().is_relative_to(folder.resolve())]
 
     def _only_stack(self) -> "SpecStack":
-        """Whether a stack is up plays no part: a repeated `down` must never move on to the next one."""
+        """The stack to use without --stack. Stacks that are down count too, so a repeated `down` never takes the next one."""
         stacks = self.stacks()
         if len(stacks) == 1 or len(here := self.stacks_in(Path.cwd())) != 1:
             here = stacks
@@ -119,7 +119,7 @@ class SpecProject(Project):
         raise UsageError(f"--stack is missing, and there is no stack yet; {self.how_to_begin()}")
 
     def how_to_begin(self, name: str = "shop") -> str:
-        """What a user can do who has named no stack that exists."""
+        """Advice for a user who has named no existing stack."""
         specs = () if self.is_built_in else (path.stem for path in self.spec_folder.glob("*.yaml"))
         known = ", ".join(sorted({*configured_stacks(self.root), *specs}))
         new = f"write a spec with `redis-topologies init {name}`, then run `redis-topologies up {name}.yaml`"

@@ -1,5 +1,6 @@
 """What `up` does for two sites: it checks the source, links the standby's nodes, and passes new secrets and addresses on."""
 
+import logging
 from collections.abc import Collection
 from pathlib import Path
 
@@ -15,13 +16,15 @@ from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import REFUSALS
-from topologies.standby.roles import into_standby, is_or_becomes_standby, out_of_standby, send, stop_watching
+from topologies.standby.roles import demote, is_or_becomes_standby, out_of_standby, send
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source, read_source
-from topologies.waiting import Wait
+from topologies.waiting import Wait, wait_until
 
 LINK_SECONDS = 30.0
 POLL_SECONDS = 0.5
+
+log = logging.getLogger(__name__)
 
 
 def require_source(stack: str, spec: Spec) -> None:
@@ -49,6 +52,38 @@ def _require_fit(stack: str, spec: Spec, source: Source, needs_all_nodes: bool =
     primaries = source.primaries(needs_all_nodes)
     for primary in () if source.inventory else primaries.values():
         require_fits_server(stack, spec, source.name, primary, len(source.addresses))
+
+
+def _successor(site: Site, observation: Observation) -> str | None:
+    """The other site's name, if it was promoted by force while this one was away. Raises ToolkitError."""
+    records = site.read(answering(observation))
+    if any(record.was_forced for record in records.values()) or not (other := other_site(site.access, records)):
+        return None
+    primaries = [node.name for node in observe(other.access).nodes if node.is_primary]
+    return other.name if any(record.was_forced for record in other.read(primaries).values()) else None
+
+
+def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
+    """Demote a site that returns after a forced promotion. Its writes are paused, so it could not converge as it is."""
+    site, inventory = Site(access), access.inventory
+    if not can_be_site(inventory.declared) or (observation := look(fleet, inventory)).is_standby:
+        return
+    try:
+        successor = _successor(site, observation)
+    except ToolkitError as error:  # `update_standby` warns the user
+        log.info("whether another site has taken over is unknown: %s", error)
+        return
+    if successor is None:
+        return
+
+    def absent() -> str:
+        return ", ".join(node.name for node in look(fleet, inventory).nodes if not node.reachable or node.loading)
+
+    report(f"{successor} was promoted while {site.name} was away, so {site.name} keeps its data aside and follows it")
+    wait_until(f"all nodes of {site.name}", absent, LINK_SECONDS, POLL_SECONDS, remedy="run the same command again")
+    observation = look(fleet, inventory)
+    site.forget(answering(observation), "state")
+    demote(fleet, access, observation)
 
 
 def place_nodes(fleet: Fleet, access: Access, observation: Observation, report: Report) -> None:
@@ -87,8 +122,7 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
         there = answering(observe(other.access))
         other.write_link(there, Source.of(site.access))
         other.forget(there, "forced", "fence")
-    send(fleet, site.access, stop_watching(observation, site.inventory))
-    send(fleet, site.access, [into_standby(observation.of(name)) for name in new])
+    demote(fleet, site.access, observation)
     accepted = [name for name in names if records[name].has_refused_data and site.inventory.declared.change.accept_loss]
     site.mark(accepted, "accept")
     site.follower(names, "start")
@@ -150,13 +184,16 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
 
 
 def has_outdated_link(access: Access) -> bool:
-    """Whether the nodes of a standby lack the current addresses, CA or password of the other site. True if unknown."""
-    if not can_be_site(access.inventory.declared) or not (observation := observe(access)).is_standby:
+    """Whether a standby lacks the other site's current addresses, CA or password, or a replaced site must become a standby."""
+    if not can_be_site(access.inventory.declared):
         return False
+    observation = observe(access)
     try:
+        if not observation.is_standby:
+            return _successor(Site(access), observation) is not None
         records = Site(access).read(answering(observation))
         other = other_site(access, records)
         source = Source.of(other.access) if other else foreign_source(access)
-    except ToolkitError:  # the convergence reports it
-        return True
+    except ToolkitError:  # the convergence of a standby reports it; a source does not depend on its standby
+        return observation.is_standby
     return source is None or any(record.link_digest != source.digest for record in records.values())

@@ -23,7 +23,7 @@ from topologies.stack.stack import locks_of
 from topologies.standby.compatibility import require_compatible
 from topologies.standby.linking import await_links
 from topologies.standby.record import Record, best_copy
-from topologies.standby.roles import into_standby, out_of_standby, send, stop_watching
+from topologies.standby.roles import demote, out_of_standby, send
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
 from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
@@ -272,9 +272,7 @@ def _catch_up(follower: Link, goal: Replication, seconds: float, remedy: str) ->
 
 
 def _refuse_writes(old: _Side) -> None:
-    access = old.site.access
-    send(old.fleet, access, stop_watching(old.before, access.inventory))
-    send(old.fleet, access, [into_standby(node) for node in old.before.nodes if node.info and not node.is_standby])
+    demote(old.fleet, old.site.access, old.before)
     after = old.look()
     if others := [name for name in old.nodes if not after.of(name).is_standby]:
         raise CheckFailed(f"{', '.join(others)} of stack {old.name} may still take writes; run the same command again")

@@ -1,4 +1,4 @@
-"""The commands that make nodes part of a standby, or of the site that takes writes. Pure, except for `send`."""
+"""The commands that make nodes part of a standby, or of the site that takes writes. Pure, except for `send` and `demote`."""
 
 from collections.abc import Iterable
 
@@ -58,6 +58,12 @@ def out_of_standby(inventory: Inventory, name: str, primary: str, is_current: bo
     followed = ("NO", "ONE") if name == primary else (inventory.node(primary).address, inventory.node(primary).port)
     words = (word for pair in settings.items() for word in pair)
     return Action(name, (("CONFIG", "SET", *words), ("REPLICAOF", *followed), SAVE_ROLE), None)
+
+
+def demote(fleet: Fleet, access: Access, observation: Observation) -> None:
+    """Make every node that answers a node of a standby."""
+    send(fleet, access, stop_watching(observation, access.inventory))
+    send(fleet, access, [into_standby(node) for node in observation.nodes if node.info and not node.is_standby])
 
 
 def send(fleet: Fleet, access: Access, actions: Iterable[Action]) -> None:

@@ -49,6 +49,6 @@ def test_the_server_announces_its_address_in_the_network_of_the_stack(data_node:
         name: value for name, value in connection_parameters(data_node.access, data_node.entry).items() if "-announce-" in name
     }
     assert len(wanted) >= 2
-    if data_node.config("replica-announced") == "no":
+    if data_node.config("replica-announced") == "no" and data_node.config("masteruser") != "replication":
         wanted["replica-announce-ip"] = STANDBY_PREFIX + data_node.access.inventory.stack
     assert {name: str(data_node.config(name)) for name in wanted} == wanted

@@ -11,14 +11,16 @@ from tests.live.harness import Result, Stack
 from tests.live.ledger import Load, lost
 from tests.live.new_user import give_to_user, new_user, wheel_of
 from tests.live.receivers import WebServer, serving
-from tests.live.two_sites import COMMON, HANG_SECONDS, ask, assert_follows, declared_sites, is_paused, promote
+from tests.live.two_sites import COMMON, HANG_SECONDS, ask, assert_follows, declared_sites, is_paused, load_images, promote
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.standby.promotion import FENCE_SECONDS
 
 pytestmark = pytest.mark.full
 
-ENGINE = {"engine": {"version": "7.4"}}
+ENGINE, OLDER_ENGINE = (
+    {"engine": {"version": version, "image": f"redis-topologies/node:redis-{version}"}} for version in ("7.4", "7.0")
+)  # the hosts reach no registry
 SOURCE = {**COMMON, **ENGINE, "topology": "replication", "replicas": 1, "network": {"address": ADDRESSES["a"]}}
 STANDBY = {**ENGINE, "persistence": {"policy": "rdb"}}
 
@@ -50,6 +52,7 @@ class InstalledStack(Stack):
 @pytest.fixture(scope="module")
 def sites(tmp_path_factory, installation):
     with declared_sites(tmp_path_factory.mktemp("sites"), SOURCE, {**STANDBY, "monitoring": {}}) as sites:
+        load_images(sites.machines, "b", OLDER_ENGINE)
         sites.source.script("up").ok()
         sites.standby.stack_file.unlink()
         sites.standby = InstalledStack(sites.standby, new_user(installation, wheel_of(installation)))
@@ -73,7 +76,7 @@ def declare(sites, link=None, **fields):
         ({"link": {"password_file": "ca"}}, "refuses user backup"),
         ({"link": {"ca_file": "certs/ca.pem"}}, "has no valid certificate"),
         ({"link": {"addresses": [f"{ADDRESSES['a']}:9"]}}, "does not answer"),
-        ({"engine": {"version": "7.0"}}, "cannot read the data of redis 7.4"),
+        (OLDER_ENGINE, "cannot read the data of redis 7.4"),
     ],
 )
 def test_a_mistake_is_refused_before_anything_is_created(sites, mistake, reason):

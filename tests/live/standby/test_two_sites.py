@@ -155,6 +155,14 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
     promote(sites.source)
 
 
+def test_up_makes_a_replaced_site_the_standby(sites):
+    promote(sites.standby, "--force")
+    ledger = fill(sites.standby.access(), "replaced", 100)
+    sites.source.script("up").ok().says("keeps its data aside and follows it")
+    assert missing_at(sites.source, ledger) == []
+    promote(sites.source)
+
+
 def test_a_replica_that_somebody_has_hidden_is_no_standby(sites):
     source = sites.source.access()
     replica = next(node.name for node in observe(source).nodes if node.info and not node.is_primary)
@@ -181,7 +189,7 @@ def test_a_source_whose_volume_was_rolled_back_is_refused_although_it_has_every_
     time.sleep(5)  # the age of the snapshot
     sites.docker(sites.standby, "stop", "node-1")
     shutil.rmtree(volume)
-    snapshot.rename(volume)
+    subprocess.run(["cp", "-a", snapshot, volume], check=True)
     sites.docker(sites.standby, "start", "node-1")
     wait_for_status(sites.source, "the other site came back with older")
     promote(sites.source, "--force")
@@ -247,7 +255,7 @@ def test_the_link_opens_again_after_a_rotation(sites, where, what):
 
 def test_the_standby_makes_backups_verifies_and_reports_its_lag(sites):
     assert_follows(sites, "backup")
-    sites.script_at_standby("backup", "create").ok()
+    sites.standby.script("backup", "create").ok()
     sites.standby.script("restore", "--from", "latest", "--replace").failed(ExitCode.USAGE).says("is a standby")
     sites.script_at_standby("verify").ok()
     access, roles = sites.standby.access(), Roles()
