@@ -17,6 +17,7 @@ from tests.live.ledger import fill, missing_in
 from tests.waiting import wait_until
 from topologies.health.observation import observe
 from topologies.servers.node_connections import node_client
+from topologies.spec.engine_candidates import BUILD_IMAGES
 
 COMMON = {"tls": "required", "engine": {"version": "8.8"}, "users": {"reader": "~* +@read +@connection"}}
 SOURCE = {
@@ -173,6 +174,7 @@ def declared_sites(folder: Path, source: Mapping, standby: Mapping, *images: str
 
         def stack(name: str, host: str) -> Stack:
             env = {**machines.environment, "DOCKER_HOST": FOUR_HOSTS[host]["docker"], "XDG_STATE_HOME": str(folder / "user")}
+            env[BUILD_IMAGES] = "1"  # the hosts reach no registry, and an attempt to pull takes a minute
             return Stack(name, folder, folder / f"{name}.yaml", extra_env=env)
 
         name = fresh_name("site")

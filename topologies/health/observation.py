@@ -1,6 +1,6 @@
-"""Observes a running stack: asks all nodes at once, within a stated time, and returns one frozen value.
+"""Observes a running stack: queries all nodes in parallel, with a timeout, and returns an immutable value.
 
-Nothing is changed. What is wrong with the stack is decided in `problems.py`.
+Read-only. `problems.py` interprets the result.
 """
 
 import hashlib
@@ -34,19 +34,19 @@ from topologies.servers.tls_handshake import ServedCertificate
 from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
 
 OBSERVE_SECONDS = 4.0
-"""Time for one observation: more than a connection and a command may take together."""
+"""Timeout for one observation: more than the connect and command timeouts together."""
 
 PLACEHOLDER = ("127.0.0.1", 1)
-"""What a data node with an empty volume follows at first, so that it refuses writes until convergence gives it a role."""
+"""The dummy primary of a data node with an empty volume. It keeps the node read-only until convergence assigns a role."""
 
 NODE_TIMEOUT = "cluster-node-timeout"
 
 PRIORITY = "replica-priority"
 MIN_REPLICAS, NOBODY_HAS = "min-replicas-to-write", 1_000_000
-"""A primary that comes back demands so many replicas, and so refuses writes, until confirmed (topologies/node/confirm.sh)."""
+"""A restarted primary requires this many replicas, and so refuses writes, until confirmed (topologies/node/confirm.sh)."""
 
 STANDBY_LAG_SECONDS = 10
-"""A standby that is further behind the other site has a problem."""
+"""Maximum lag of a healthy standby behind the other site."""
 
 INFO_SECTIONS = ("server", "memory", "persistence", "replication", "keyspace")
 
@@ -108,13 +108,13 @@ class SentinelView:
 
 @dataclass(frozen=True)
 class NodeState:
-    """What was found out about one node; `problem` says why nothing could be, `foreign` that a stranger answers.
+    """The observed state of one node.
 
-    `unconfirmed`: it came back and takes no writes as primary until the sentinels or other nodes have seen it, or its peers
-    agree (topologies/node/confirm.sh). `unpromotable`: sentinels never promote it, because it is not in sync yet.
-    `libraries`: function libraries of a cluster node, each with a digest of its code. `closed_for`: the backup of an unfinished
-    restore; applications are locked out until it ends. `forgets_at_stop`: it keeps its data in memory alone. `certificate`: what
-    it shows, None without TLS.
+    `problem`: why it could not be queried. `foreign`: a server outside this stack answered. `unconfirmed`: it has restarted and
+    refuses writes until sentinels or peers confirm it as primary (topologies/node/confirm.sh). `unpromotable`: its
+    replica-priority is 0, normally because it has not synced yet. `libraries`: a cluster node's function libraries, each with a
+    digest of its code. `closed_for`: the backup of an unfinished restore, which locks applications out. `forgets_at_stop`:
+    persistence is off. `certificate`: the one it serves; None without TLS.
     """
 
     name: str
@@ -215,18 +215,18 @@ class Observation:
 
     @property
     def has_opened_primaries(self) -> bool:
-        """Whether a restore has opened the primaries, and only replicas are closed. Another one would discard their writes."""
+        """Whether a restore has opened the primaries and only replicas are closed. Restoring again would discard new writes."""
         is_replica = [not node.is_primary and not is_for_migration(node.closed_for) for node in self.closed_nodes]
         return bool(is_replica) and all(is_replica) and any(node.is_primary for node in self.nodes)
 
     def require_open(self, action: str) -> None:
-        """Raises Busy when part of the stack is closed for a restore: then `action` has to wait for the end of that."""
+        """Raise Busy if any node is closed for a restore. `action` names the blocked operation in the message."""
         if self.closed_nodes:
             raise Busy(f"{action} has to wait: {closed_reason(self)}")
 
 
 def closed_reason(observation: Observation) -> str:
-    """Which nodes are closed for which restore, and the way out."""
+    """Explain which nodes are closed, why, and how to open them."""
     names = ", ".join(node.name for node in observation.closed_nodes)
     backups = ", ".join(sorted({(node.closed_for or "").removeprefix(CHECK) for node in observation.closed_nodes}))
     are = "is" if len(observation.closed_nodes) == 1 else "are"
@@ -248,9 +248,9 @@ def closed_reason(observation: Observation) -> str:
 
 
 def lag_bytes(observation: Observation, inventory: Inventory, name: str) -> int | None:
-    """How far a replica is behind its primary, or None when that cannot be told.
+    """A replica's lag behind its primary in bytes; None if unknown.
 
-    The two offsets are read at slightly different moments, so under load the figure is as exact as one look takes.
+    The two offsets are read at slightly different moments, so the figure is approximate under load.
     """
     link = observation.of(name).replication
     if link is None or link.role == "primary" or link.primary_address is None:
@@ -261,13 +261,13 @@ def lag_bytes(observation: Observation, inventory: Inventory, name: str) -> int 
 
 
 def observe(access: Access, seconds: float = OBSERVE_SECONDS, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> Observation:
-    """Look at every node once, on new connections; takes at most about `seconds`."""
+    """Query every node once, on new connections; takes at most about `seconds`."""
     with Fleet(access, timeouts=timeouts) as fleet:
         return look(fleet, access.inventory, seconds)
 
 
 def look(fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_SECONDS) -> Observation:
-    """Look at every node of a fleet once, on its open connections."""
+    """Query every node of a fleet once, on its open connections."""
     started, at = time.perf_counter(), time.time()
     answers = fleet.each(lambda link: _ask_node(link, inventory), seconds=seconds)
     return Observation(

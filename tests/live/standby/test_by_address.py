@@ -14,13 +14,12 @@ from tests.live.receivers import WebServer, serving
 from tests.live.two_sites import COMMON, HANG_SECONDS, ask, assert_follows, declared_sites, is_paused, load_images, promote
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
+from topologies.spec.engine_candidates import BUILD_IMAGES
 from topologies.standby.promotion import FENCE_SECONDS
 
 pytestmark = pytest.mark.full
 
-ENGINE, OLDER_ENGINE = (
-    {"engine": {"version": version, "image": f"redis-topologies/node:redis-{version}"}} for version in ("7.4", "7.0")
-)  # the hosts reach no registry
+ENGINE, OLDER_ENGINE = {"engine": {"version": "7.4"}}, {"engine": {"version": "7.0"}}
 SOURCE = {**COMMON, **ENGINE, "topology": "replication", "replicas": 1, "network": {"address": ADDRESSES["a"]}}
 STANDBY = {**ENGINE, "persistence": {"policy": "rdb"}}
 
@@ -32,7 +31,7 @@ class InstalledStack(Stack):
         super().__init__(stack.name, user.folder, user.folder / f"{stack.name}.yaml")
         certificates = shutil.copytree(stack.extra_env["DOCKER_CERT_PATH"], user.folder / "certs")
         give_to_user(certificates)
-        user.env.update({name: stack.extra_env[name] for name in ("DOCKER_HOST", "DOCKER_TLS_VERIFY")})
+        user.env.update({name: stack.extra_env[name] for name in ("DOCKER_HOST", "DOCKER_TLS_VERIFY", BUILD_IMAGES)})
         user.env.update(DOCKER_CERT_PATH=str(certificates), REQUESTS_CA_BUNDLE=str(certificates / "ca.pem"))
         self.user, self.saved = user, None
 
