@@ -32,6 +32,7 @@ from topologies.commands._command import (
     stack_option,
 )
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, UsageError
+from topologies.hosts.state_guard import current_access
 from topologies.migration.abandon import abandon
 from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
@@ -192,7 +193,7 @@ def run(
     key: KeyOption = None,
 ) -> None:
     """Copy all data while the source is in use, replicate its changes, and compare. Exits when the stack is in sync."""
-    access, found = stack.access(), find(context, source, LoginFiles(password_file, authority, certificate, key))
+    access, found = current_access(stack), find(context, source, LoginFiles(password_file, authority, certificate, key))
     began = time.monotonic()
     with progress_output() as (say, report):
         status, compared = copy_source(found, access, replace_data, again, say, report)

@@ -24,6 +24,7 @@ from topologies.data.digest import compare
 from topologies.data.scratch_content import SnapshotFile, snapshot_file
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.errors import InvalidInput, UsageError
+from topologies.hosts.state_guard import current_access
 from topologies.plural import plural
 from topologies.progress import Report
 from topologies.stack.inventory import Inventory, database_count
@@ -45,7 +46,7 @@ def main(
     """Load the files into scratch servers, copy every key to the shard where it belongs, and compare digests."""
     if len({path.resolve() for path in files}) < len(files):
         raise UsageError("a file is named twice")
-    access = stack.access()
+    access = current_access(stack)
     databases = database_count(access.inventory.parameters)
     snapshots = [snapshot_file(path, str(number), databases) for number, path in enumerate(files, start=1)]
     with telling() as (say, watch):

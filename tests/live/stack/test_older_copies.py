@@ -82,6 +82,7 @@ def test_shards_and_an_authority_that_plain_pulumi_has_added_stay(tmp_path, pyte
             current, running = stack.outputs(), starts(stack)
         stack.script("up").failed(ExitCode.MISSED).says(OLDER)
         stack.destroy().failed().says(OLDER)
+        stack.script("replay", __file__).failed(ExitCode.MISSED).says(OLDER)
         stack.script("recover").ok().says("shards: 4")
         stack.up("--expect-no-changes").ok()
         assert (stack.outputs(), starts(stack)) == (current, running)
