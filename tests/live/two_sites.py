@@ -181,7 +181,7 @@ def declared_sites(folder: Path, source: Mapping, standby: Mapping, *images: str
         sites = Sites(machines, stack(name, "a"), stack(f"{name}-dr", "b"))
         try:
             for host, spec in specs.items():
-                load_images(machines, host, spec, *images)
+                load_images(machines, host, spec, *images, *(["client"] if "hosts" in spec else []))
             sites.source.write_spec(source)
             sites.declare_standby(**standby)
             sites.source.prepare()
