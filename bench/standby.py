@@ -56,7 +56,6 @@ def move_writes_back(sites: Sites) -> None:
     source = sites.source.access()
     if not observe(sites.standby.access()).is_standby:
         if not observe(source).is_standby:
-            sites.machines.tell("restart", "1")
             wait_until(
                 "the source", lambda: "" if all(node.reachable for node in observe(source).nodes) else "down", HANG_SECONDS
             )
@@ -75,6 +74,8 @@ def promotion(sites: Sites, is_forced: bool) -> tuple[float, float]:
             sites.machines.tell("lose", "1")
         began = time.monotonic()
         promote(sites.standby, *(["--force"] if is_forced else []))
+    if is_forced:  # also after the last round: a lost host cannot be removed cleanly
+        sites.machines.tell("restart", "1")
     client: Any = application_client(standby)
     kept = [at for at, value in zip(before.values(), client.mget(list(before)), strict=True) if value is not None]
     if not is_forced and len(kept) < len(before):
