@@ -74,7 +74,7 @@ def await_turn(
     silent = [node for node in inventory.nodes if node.name != name and not observation.of(node.name).reachable]
     why = "".join(f"\n{observation.of(node.name).problem}; {containers.last_words(node)}" for node in silent)
     raise CheckFailed(
-        f"{name} was not replaced, and neither were the nodes after it, because {problem}; they run as before. Mend that, or set "
+        f"{name} was not replaced, and neither were the nodes after it, because {problem}; they run as before. Fix that, or set "
         f"back what you changed, then `up` again: it goes on from here{why}"
     )
 

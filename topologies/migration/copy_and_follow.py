@@ -219,7 +219,7 @@ def _present_targets(access: Access, say: Report) -> TargetShards:
             return find_targets(access)
         except Unreachable as error:
             if not said:
-                say(f"going on when that is over: {error}")
+                say(f"retrying: {error}")
             said = True
             if not wait.pause(error):
                 raise

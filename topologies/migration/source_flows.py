@@ -298,7 +298,7 @@ class Flows:
                     raise
                 if str(error) != said:
                     said = str(error)
-                    self._say(f"going on when that is over: {said}")
+                    self._say(f"retrying: {said}")
                 is_open = False
 
 

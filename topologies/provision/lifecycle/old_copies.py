@@ -48,7 +48,7 @@ def needed_copies(observation: Observation, found: Sequence[OldCopy]) -> Iterato
             has_data = state.reachable
         if not has_data and not (link and link.link_up):
             yield (
-                f"host {old.host} has an older copy of {old.node.name}, which is not in sync on {old.node.docker_host}. Mend "
+                f"host {old.host} has an older copy of {old.node.name}, which is not in sync on {old.node.docker_host}. Fix "
                 f"that first, or give the older copy up on {old.host}: docker volume rm {old.volume}"
             )
 
