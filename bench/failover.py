@@ -108,10 +108,11 @@ def _measure(fields: Mapping[str, Any], rounds: int, scale: float) -> dict[tuple
 
 
 def _paced(rounds: int) -> Iterator[None]:
+    next_round = 0.0
     for _ in range(rounds):
+        time.sleep(max(0, next_round - time.monotonic()))
         next_round = time.monotonic() + ROUND_SECONDS
         yield
-        time.sleep(max(0, next_round - time.monotonic()))
 
 
 def _rows(name: str, ours: Sequence[Crash], plain: Sequence[Crash], target: float) -> list[Comparison]:

@@ -10,7 +10,6 @@ import pytest
 from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, MOST_LOST, SPEC, Machines, stack_on
 from tests.live.harness import Stack
 from tests.live.ledger import Load, fill, lost
-from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.process import FIND_SERVER
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
@@ -88,15 +87,14 @@ def test_sentinels_replace_the_primary_of_a_lost_host(up: BringUp, machines: Mac
 
 
 @pytest.mark.parametrize("topology", ["sentinel", "cluster"])
-def test_a_replica_on_another_host_takes_over_from_a_crashed_process(up: BringUp, topology: str) -> None:
+def test_a_replica_on_another_host_takes_over_from_a_crashed_process(up: BringUp, machines: Machines, topology: str) -> None:
     with up({**COMMON, "topology": topology}) as stack, Load(access := stack.access(), "crash") as load:
         load.wait_for(200)
         primary = access.inventory.node(next(node.name for node in observe(access).nodes if node.is_primary))
-        container = StackContainers(access.inventory).of(primary)
-        container.exec_run(["sh", "-c", f"kill -KILL $({FIND_SERVER})"])
+        machines.docker(primary.docker_host, "exec", primary.container, "sh", "-c", f"kill -KILL $({FIND_SERVER})")
         stack.wait_promoted(access, primary.name, FAILOVER_SECONDS)
         stack.wait_healthy(access, BACK_SECONDS)
-        said = container.logs().decode()
+        said = machines.docker(primary.docker_host, "logs", primary.container)
         assert re.search(r"the server crashed: \S+ took over", said), said
         assert "leaving the failover" not in said
         load.wait_for(len(load.ledger.acknowledged) + 200)

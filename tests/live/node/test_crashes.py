@@ -19,6 +19,8 @@ from topologies.spec.failure_policy import EVERYSEC
 from topologies.switchover import switchover
 from topologies.testing import sandbox
 
+pytestmark = pytest.mark.timed  # without CPU time, a node rightly leaves it to the ordinary failover
+
 SLOW_LOADING = "key-load-delay 10000\nloading-process-events-interval-bytes 1024"
 both = pytest.mark.parametrize("topology", ["sentinel", "cluster"])
 
@@ -217,7 +219,6 @@ def test_a_sandbox_has_the_fault(topology):
 
 
 @pytest.mark.full
-@pytest.mark.timed
 @both
 def test_a_hundred_crashes_under_load(create, topology, record_property):
     stack = create(topology)
