@@ -20,7 +20,7 @@ ON_HOSTS = {**SENTINEL, "hosts": {name: FOUR_HOSTS[name] for name in "acd"}}
 PAIRS = {
     "valkey-9.1": (SENTINEL, SENTINEL),
     "redis-7.0": (REPLICATION, REPLICATION),
-    "valkey-8.1": (STANDALONE, STANDALONE),
+    "valkey-8.1": (STANDALONE, REPLICATION),
     "redis-8.0": (ON_HOSTS, REPLICATION),
 }
 
