@@ -1,4 +1,4 @@
-"""The certificates of a stack from one `up` to the next: which authority signs, and which nodes get another certificate."""
+"""Decides at each `up` which authority signs, and which nodes get a new certificate."""
 
 from collections.abc import Mapping
 from dataclasses import asdict
@@ -32,8 +32,8 @@ def renewed(props: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any
     if given and given.issued:
         new = given.issued
     else:
-        # Redis sentinels read the trusted certificates only when they start, and show only their own. So a change of the former
-        # comes with a new one of the latter, which tells whether a sentinel has to restart.
+        # Redis sentinels read the trusted certificates only when they start, and show only their own. So every node gets a new
+        # certificate when the trusted ones change: a sentinel that shows its old one has to restart.
         is_other_trust = trusted != known.get("ca", trusted)
         ordered = rotation.get("certificates", {}).get("generation", 0)
         due = names if is_other_trust else outdated(authority, names, nodes, issued_after=ordered)
@@ -62,9 +62,11 @@ def has_changed(props: Mapping[str, Any], known: Mapping[str, Any]) -> bool:
 def _own_authorities(stack: str, rotation: Mapping[str, Any] | None, known: Mapping[str, Any]) -> dict[str, Authority]:
     """The authorities that `up` has made for the stack, by generation. The first one signs, all are trusted."""
     signing = known.get("authority") or {}
-    kept = known.get("authorities") or ({FIRST: signing} if signing.get("key") else {})
+    stored = known.get("authorities") or ({FIRST: signing} if signing.get("key") else {})
+    # Pulumi passes every number as a float, and releases up to 0.3 could store a generation in that form.
+    kept = {generation.removesuffix(".0"): authority for generation, authority in stored.items()}
     if not kept or not is_valid(load(signing["certificates"])):
-        return {str(rotation["generation"]) if rotation else FIRST: new_authority(stack)}
+        return {str(int(rotation["generation"])) if rotation else FIRST: new_authority(stack)}
     in_use = next(int(generation) for generation, one in kept.items() if one["key"] == signing["key"])
     after = next_generations(Generations(frozenset(map(int, kept)), in_use), rotation)
     ordered = sorted(after.valid, key=lambda generation: (generation != after.in_use, generation))
@@ -81,7 +83,7 @@ def _is_refused(pem: str, ca: str) -> bool:
 
 
 def _require_common_trust(before: Mapping[str, Any], after: Mapping[str, Any]) -> None:
-    """Raise InvalidInput when those who know only the former certificates would refuse the new ones, or the other way round."""
+    """Raise InvalidInput when clients that trust only the former certificates would refuse the new ones, or the other way round."""
     pairs = ((before["ca"], after["nodes"]), (after["ca"], before["nodes"]))
     if any(missing_issuer(load_certificates(next(iter(nodes.values()))), load_certificates(trusted)) for trusted, nodes in pairs):
         raise InvalidInput(
