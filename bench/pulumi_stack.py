@@ -29,6 +29,8 @@ PURPOSE = "bench"
 UP = ("up", "--yes", "--skip-preview")
 ONE_STATE_WRITE = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """As for a user's first `up`: the state is written once, at the end."""
+NOT_INHERITED = ("PULUMI_CONFIG_PASSPHRASE_FILE", "ARGS", "MAKEFLAGS")
+"""The last two would pass the arguments of `make bench` on to `make up`."""
 
 
 @dataclass(frozen=True)
@@ -57,7 +59,7 @@ def pulumi_stack(topic: str, spec: Mapping[str, Any]) -> Iterator[PulumiStack]:
     remove_abandoned(client, PURPOSE, topic)
     with tempfile.TemporaryDirectory() as folder:
         environment = {
-            **{key: value for key, value in os.environ.items() if key != "PULUMI_CONFIG_PASSPHRASE_FILE"},
+            **{key: value for key, value in os.environ.items() if key not in NOT_INHERITED},
             **ONE_STATE_WRITE,
             "PULUMI_BACKEND_URL": local_backend(Path(folder)),
             "PULUMI_CONFIG_PASSPHRASE": secrets.token_hex(16),

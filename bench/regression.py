@@ -10,7 +10,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     "first pulumi up, next to docker run": {1: 2.84},
     "first pulumi up, next to a minimal Pulumi program": {1: 1.28},
     "unchanged make up, next to the unchanged minimal program": {1: 4.57},
-    "status, next to redis-cli --cluster check": {1: 14.1},
+    "status, next to redis-cli --cluster check": {1: 12.8},
     "a cluster sandbox is ready, next to docker run and redis-cli": {1: 1.10},
     "reset after a crash and its failover": {1: 1.5},
     "`restore` until writes, next to restic plus loading": {1: 3.73, 10: 1.46},

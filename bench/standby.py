@@ -57,7 +57,9 @@ def move_writes_back(sites: Sites) -> None:
     if not observe(sites.standby.access()).is_standby:
         if not observe(source).is_standby:
             wait_until(
-                "the source", lambda: "" if all(node.reachable for node in observe(source).nodes) else "down", HANG_SECONDS
+                "the source",
+                lambda: "" if all(node.reachable and not node.loading for node in observe(source).nodes) else "down",
+                HANG_SECONDS,
             )
             promote(sites.standby)
         promote(sites.source)
