@@ -83,7 +83,7 @@ def _is_refused(pem: str, ca: str) -> bool:
 
 
 def _require_common_trust(before: Mapping[str, Any], after: Mapping[str, Any]) -> None:
-    """Raise InvalidInput when clients that trust only the former certificates would refuse the new ones, or the other way round."""
+    """Raise InvalidInput if clients that trust only the old certificates would refuse the new ones, or the other way round."""
     pairs = ((before["ca"], after["nodes"]), (after["ca"], before["nodes"]))
     if any(missing_issuer(load_certificates(next(iter(nodes.values()))), load_certificates(trusted)) for trusted, nodes in pairs):
         raise InvalidInput(
