@@ -1,5 +1,6 @@
 """The endpoint never runs a request that its client gave up while there was no primary."""
 
+import re
 import socket
 from contextlib import ExitStack
 
@@ -31,12 +32,17 @@ def replies(connection):
         return b""
 
 
+def current_writer(endpoint):
+    """The node that gets the writes, or "" while they wait. Warnings about silent nodes may follow that line of the log."""
+    return re.findall(r"writes (?:wait|go to (\S+))", endpoint.logs().decode())[-1]
+
+
 @pytest.mark.release
 def test_only_requests_whose_client_still_waits_are_run():
     with sandbox("replication", replicas=1, endpoint={"wait_seconds": SECONDS}) as stack, ExitStack() as held:
         endpoint = engine().containers.get(stack.access.inventory.endpoints[0].container)
         stack.crash_primary()
-        wait_until("the endpoint", lambda: "" if b"writes wait" in endpoint.logs(tail=1) else "it still routes", SECONDS)
+        wait_until("the endpoint", lambda: current_writer(endpoint), SECONDS)
         patient = held.enter_context(send(stack, "patient", 8_000))
         # A half-close looks like a close to the endpoint, and lets this test see when the endpoint is done.
         abandoned = {size: held.enter_context(send(stack, f"abandoned-{size}", size)) for size in SIZES}
