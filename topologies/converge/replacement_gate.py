@@ -34,10 +34,10 @@ def await_turn(
 ) -> None:
     """Wait until `name` may be taken down; raises CheckFailed with what is in the way when that takes too long.
 
-    With `surge` every shard first gets a temporary replica in sync. A node that does not work itself is replaced without, because
-    the others may be waiting for just that. A node that `moves` starts on another host without data, and joins at the next gate.
-    Nodes that are `leaving` are still part of the stack: they leave after the last replacement. Only those of an interrupted
-    update may have left already.
+    With `surge` every shard first gets a temporary replica in sync. A broken node is replaced without one, because the others may
+    be waiting for its replacement. A node that `moves` starts on another host without data, and joins at the next gate. Nodes
+    that are `leaving` are still part of the stack: they leave after the last replacement. Only those of an interrupted update may
+    have left already.
     """
     if surge:
         temporary = {node.name for node in surge.existing(Containers(access.inventory))}  # they are added below
@@ -80,9 +80,9 @@ def await_turn(
 
 
 def unknown_loss(containers: Containers, name: str) -> str | None:
-    """Why changes may be gone when a node stops that runs and answers nobody: it may hang, and answer again later.
+    """Describe the writes that stopping an unresponsive node could lose. It may only hang, and recover later.
 
-    None when they would not be. What the server writes now counts, as in `data_loss`.
+    Returns None if nothing is at risk. As in `data_loss`, the server's current persistence counts.
     """
     inventory, node = containers.inventory, containers.inventory.node(name)
     if node.is_sentinel or inventory.replicas or accepts_loss(inventory) or not may_hide_changes(containers, node):

@@ -123,7 +123,7 @@ def _sentinels_decide(nodes: list[NodeState], primaries: list[NodeState], observ
 
 
 def _leave_to_sentinels(primaries: list[NodeState], observation: Observation, inventory: Inventory, overdue: Overdue) -> Decision:
-    """Wait for the sentinels to agree on one primary; ask one of them if they do not; done when their time is over.
+    """Wait for the sentinels to agree on a primary, and request a failover if they do not. Gives up after a timeout.
 
     A primary that came back empty answers, so the sentinels need 20 s more than down-after to give it up, and may then find all
     replicas disconnected for too long. When asked early, they promote one at once. Only one sentinel is asked, and only once:
@@ -196,7 +196,7 @@ def _follow(
 
 
 def _copy_and_allow_promotion(node: NodeState, primary: NodeState, overdue: Overdue) -> Decision:
-    """Wait for a replica to copy its data, and to allow its promotion then: sentinels read that only every 10 s."""
+    """Wait until a replica has synced and become promotable. Sentinels read its priority only every 10 s."""
     if node.replication and not node.replication.link_up:
         return decision(waits=[Wait("links", f"{node.name} to copy the data of {primary.name}")])
     if not node.unpromotable or primary.unconfirmed:

@@ -37,7 +37,7 @@ def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, le
 def data_loss(observation: Observation, inventory: Inventory, name: str) -> str | None:
     """Why the data of `name` would be gone when it stops: neither a file nor a replica has it. None when it would not.
 
-    What the server does now counts, because the spec may have changed. `change.accept_loss` allows it, for example for a cache.
+    The server's live settings count, because the spec may have changed. `change.accept_loss` allows it, for example for a cache.
     """
     state = observation.of(name)
     has_other_copy = state.follows_other_site if state.is_standby else inventory.replicas

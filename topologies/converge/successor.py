@@ -8,10 +8,10 @@ from topologies.stack.inventory import Inventory
 
 
 def choose_successor(candidates: Sequence[NodeState], inventory: Inventory) -> NodeState:
-    """The most advanced candidate that has been in sync since its start; the first of equals.
+    """Choose the most advanced candidate that has been in sync since its start. In a tie, the first wins.
 
-    Raises CheckFailed when all are stale, unless the spec accepts loss or none has keys. The only copy of a node without a
-    role is not refused: nothing says that it was a replica.
+    Raises CheckFailed when all are stale, unless the spec accepts loss or none has keys. A node without a role that holds the
+    only copy is accepted, because it may have been the primary.
     """
     best = max(candidates, key=lambda node: (not node.is_stale, node.replication.offset if node.replication else 0, node.keys))
     is_only_copy = len(candidates) == 1 and best.is_unplaced

@@ -63,13 +63,13 @@ NO_PRIMARY = "127.0.0.1 0"
 START_SECONDS = 30.0
 COMMAND_SECONDS = 60.0
 DUMP_SECONDS = 600.0
-"""DUMP takes longer than in proportion: 40 s for a key of 300 MB on a busy machine."""
+"""The time of DUMP grows faster than the key's size: 40 s for a key of 300 MB on a busy machine."""
 POLL_SECONDS = 0.05
 DIRECT_SECONDS = 0.5
 TUNNEL_SECONDS = 15.0
 """The first reply through a tunnel waits for `docker exec`, and perhaps for several ssh logins."""
 YIELD = "chrt --batch --sched-runtime 100000000 --pid 0 $$ >/dev/null 2>&1 || true\n"
-"""With a long time slice, nodes that wake up interrupt this server. Where that cannot be asked for, they wait a little longer."""
+"""Requests a long scheduler time slice, so that nodes preempt this server. Without kernel support they wait a little longer."""
 FIRST_TO_BE_KILLED = 1000
 """When the machine runs out of memory, the kernel ends this server, and not a node of a stack."""
 
@@ -152,7 +152,7 @@ class ScratchConnection:
         return replies
 
     def skip(self, replies: int) -> None:
-        """Receive replies that nobody needs any more; raises nothing."""
+        """Read and discard pending replies, ignoring errors."""
         with contextlib.suppress(Unreachable):
             for _ in range(replies):
                 with contextlib.suppress(Refused):
@@ -249,7 +249,7 @@ def _read_settings(container: Container) -> dict[str, str]:
 
 
 def image_and_command(server: Engine | str, settings_file: str) -> tuple[str, str]:
-    """The image of an engine, and the shell command that becomes its server, with its modules."""
+    """The image of an engine, and the shell command that starts its server, with its modules."""
     image, modules = (server, []) if isinstance(server, str) else (server.image, server.module_arguments)
     return image, f"exec $(command -v redis-server || command -v valkey-server) {shlex.join([settings_file, *modules])}"
 
@@ -334,8 +334,10 @@ def _await_loaded(
 
 
 def by_shortest_way(server: ScratchServer, container: Container, port: int) -> ScratchServer:
-    """The same server at its own address, where this machine reaches that. A port that Docker publishes is served by a proxy,
-    which takes as much processor time as the server."""
+    """Return the server under its container's address, if this machine can reach that.
+
+    That avoids the proxy behind a published port, which takes as much CPU time as the server.
+    """
     for network in container.attrs["NetworkSettings"]["Networks"].values():
         if not network["IPAddress"] or not is_redis_at((network["IPAddress"], port), DIRECT_SECONDS):
             continue

@@ -1,8 +1,8 @@
-"""A replica of one server of the source, in a container of its own, from which everything else is read.
+"""A relay: a container that replicates one server of the source. The migration reads all data from relays.
 
 The source has the load of one more replica and nothing else. The relay keeps the latest changes, so a migration that was
-interrupted goes on; and it can stand still while its data is compared. It outlives this process, and also holds what the next one
-has to know about the source, because nobody but an administrator of the Docker engine can read its files.
+interrupted goes on; and it can be frozen while its data is compared. It outlives this process. It also stores the source's
+addresses and login for the next command, because only an administrator of the Docker engine can read its files.
 """
 
 import io
@@ -40,7 +40,7 @@ from topologies.stack.inventory import Engine
 from topologies.waiting import Wait, wait_until
 
 TO_STACK, FROM_STACK, MIRROR = "migration", "return of a migration", "mirror of a migration"
-"""Purposes of relays: for the way into a stack, for the way back, and in place of a source that accepts no replica."""
+"""Purposes of relays: the migration, its reversal, and the mirror of a source that refuses replication."""
 FOLDER, SETTINGS, RELAY = "relay", "server.conf", "relay.json"
 CA, OWN_CERTIFICATE = "ca.crt", "relay.pem"
 NUMBER = "redis-topologies.relay.number"
@@ -48,29 +48,29 @@ PORTS = range(61000, 65536)
 """Above the ports that Linux gives to outgoing connections."""
 LOOPBACK = "127.0.0.1"
 BACKLOG = "512mb"
-"""Changes that it keeps for a migration that was interrupted. They take memory only as they come."""
+"""The replication backlog, from which an interrupted migration resumes. It is allocated as it fills."""
 FREEZE_MS = 3_600_000
 """Longest freeze, should this process be killed during one."""
 SILENT_SECONDS = 75.0
-"""How long nothing may happen while it connects to the source."""
+"""Timeout without progress while a relay connects to the source."""
 GIVE_UP_SECONDS = 65
 """A relay gives up a source that is silent for 60 s (repl-timeout), and its log says so."""
 POLL_SECONDS = 0.1
 LOG_SECONDS = 1.0
-"""How often its log is read, which takes processor time of the Docker engine."""
+"""Interval between reads of a relay's log, which cost the Docker engine CPU time."""
 KEEP_SECONDS, DONE = 2.0, "-- done --"
 LOG_LINES = 40
 BEGINNING, MOST_BEGINNINGS, MORE_LOG_LINES = "sync: Loading DB in memory", 3, 100
-"""A line in which a server says that it gets all data, and how many among the last lines mean that it never ends."""
+"""The log message of a full sync, and how many of them in the log's tail indicate a loop."""
 REFUSALS = ("aborted replication", "NOPERM", "unknown command")
 OBSTACLES = ("Unable to AUTH", "RDB format", "Fatal", "no matching module type")
 FAILURES = ("rror condition on socket", "rror reply to PING")
-"""Parts of the lines in which a server says why it does not replicate: never, not with this login or version, or not now."""
+"""Log messages of a refused replication: unsupported, wrong login or version, or a temporary error."""
 CONNECTED, NOT_CONNECTED = "connect for SYNC fired", ("rror condition on socket", "Unable to connect")
 ROUTE_SECONDS = 8.0
 """How long a route to the source is tried before the next one."""
 MODULE_STATE = "AUX module data I can't load"
-"""A module has written its own state into the snapshot, which it does also when nobody uses it."""
+"""Matches the error for a module's auxiliary data in a snapshot. Even unused modules write such data."""
 
 
 class ReplicationRefused(CheckFailed):
@@ -79,7 +79,7 @@ class ReplicationRefused(CheckFailed):
 
 @dataclass(frozen=True)
 class Position:
-    """Where a relay is in the stream of changes of its source; `database` is the selected one there."""
+    """A relay's position in the replication stream, and the database that the stream has selected there."""
 
     replication_id: str
     offset: int
@@ -105,7 +105,7 @@ class Relay:
         return self
 
     def has_route(self) -> bool:
-        """Whether it connects to the source, and this machine reaches it. Raises as `await_copy` does when it ends."""
+        """Whether the relay reaches the source, and this machine the relay. Raises like `await_copy` if the relay exits."""
         wait = Wait(f"{self._container.name} to reach the source", ROUTE_SECONDS)
         while True:
             is_connected = self._line((CONNECTED,))
@@ -115,7 +115,7 @@ class Relay:
                 return False
 
     def remove(self) -> str:
-        """Remove one that has no route; returns the reason from its log."""
+        """Remove a relay that has no route, and return the reason from its log."""
         reason = self._line(NOT_CONNECTED) or "no answer"
         remove_container(self._container)
         return reason
@@ -129,7 +129,7 @@ class Relay:
         return bool(module_names(bytes(answer).decode(errors="replace")) - {VECTOR_SETS})
 
     def await_copy(self, report: Callable[[int, int], None]) -> None:
-        """Wait until it has the data of the source and follows it; `report` gets the bytes that came, and all.
+        """Wait until the relay is in sync. `report` gets the received and the total bytes.
 
         Raises ReplicationRefused with the source's reason.
         """
@@ -156,7 +156,7 @@ class Relay:
             time.sleep(POLL_SECONDS)
 
     def _require_no_refusal(self) -> None:
-        """Look into its log for a reason why the data will never come."""
+        """Raise if the relay's log shows that the sync cannot succeed."""
         if reason := self._line((MODULE_STATE,)):
             raise ReplicationRefused(f"a replica cannot load the snapshot of the source: {reason}")
         if reason := self._line(REFUSALS):
@@ -171,7 +171,7 @@ class Relay:
             )
 
     def await_start(self) -> None:
-        """Wait until it answers."""
+        """Wait until the relay answers."""
         wait_until(str(self._container.name), lambda: "" if self._info() else "no answer", SILENT_SECONDS, error=Unreachable)
 
     def _info(self) -> dict[str, str]:
@@ -202,7 +202,7 @@ class Relay:
 
 
 def position(connection: ScratchConnection, *commands: Sequence[Any]) -> tuple[Position, list[Any]]:
-    """Where a relay is, and its replies to reading `commands` at exactly that moment."""
+    """Atomically read a relay's position and its replies to the read-only `commands`."""
     everything: list[Sequence[Any]] = [
         ("MULTI",), *commands, ("INFO", "replication"), ("CLIENT", "LIST", "TYPE", "master"), ("EXEC",)
     ]  # fmt: skip
@@ -328,7 +328,7 @@ def remove_relays(stack: str, purpose: str) -> None:
 
 
 def forget_everything(stack: str) -> None:
-    """Remove all relays of a migration, with what they keep."""
+    """Remove all relays of a migration, with their files."""
     for purpose in (FROM_STACK, MIRROR, TO_STACK):
         remove_relays(stack, purpose)
 
@@ -344,7 +344,7 @@ def relay_containers(stack: str, purpose: str) -> dict[int, Container]:
 
 
 def read_file(container: Container, name: str) -> dict[str, Any] | None:
-    """What a relay's container keeps under a name; None when there is nothing yet."""
+    """Read a file from a relay's container; None if it does not exist."""
     try:
         stream, _ = container.get_archive(f"/{FOLDER}/{name}")
     except NotFound:
@@ -356,7 +356,7 @@ def read_file(container: Container, name: str) -> dict[str, Any] | None:
 
 
 def write_file(container: Container, name: str, data: Mapping[str, Any]) -> None:
-    """Keep data in a relay's container; raises Unreachable."""
+    """Write a file to a relay's container. Raises Unreachable."""
     try:
         container.put_archive("/", _pack({name: json.dumps(data)}))
     except DockerException as error:
@@ -365,10 +365,10 @@ def write_file(container: Container, name: str, data: Mapping[str, Any]) -> None
 
 @contextmanager
 def prepared_file(container: Container, name: str, data: Mapping[str, Any]) -> Iterator[Callable[[], None]]:
-    """Yield what keeps `data` under a name at once: `write_file` takes several tenths of a second on a busy machine.
+    """Yield a function that writes the file without delay: `write_file` takes tenths of a second on a busy machine.
 
-    A shell in the container waits for that, and ends without any effect when this process does. Where none can run, it is
-    `write_file`.
+    A shell in the container waits for the call, and writes nothing if this process ends first. If no shell can run, the function
+    falls back to `write_file`.
     """
     write_file(container, f"{name}.next", data)
     script = f"read -r _ && mv /{FOLDER}/{name}.next /{FOLDER}/{name} && echo {DONE}"
@@ -418,7 +418,7 @@ def _settings(login: Login, server: SourceServer, route: Route, port: int, passw
     if login.password:
         settings["masterauth"] = _quoted(login.password)
         settings |= {"masteruser": _quoted(login.user)} if login.user else {}
-    if login.ca:  # a server that uses TLS has to have a certificate, whether anybody sees it or not
+    if login.ca:  # a server needs a certificate even for outgoing TLS
         files = {"tls-ca-cert-file": CA, "tls-cert-file": OWN_CERTIFICATE, "tls-key-file": OWN_CERTIFICATE}
         settings |= {"tls-replication": "yes", **{name: f"/{FOLDER}/{file}" for name, file in files.items()}}
     host, _, announced = server.announce_as.rpartition(":")
@@ -431,7 +431,7 @@ def _certificate(login: Login) -> str:
 
 
 def _quoted(text: str) -> str:
-    """Text as a server's configuration file takes it, whatever characters it has."""
+    """Quote arbitrary text for a server's configuration file."""
     return '"' + "".join(f"\\x{byte:02x}" for byte in text.encode()) + '"'
 
 

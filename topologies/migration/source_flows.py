@@ -1,4 +1,4 @@
-"""All flows of a migration side by side: they copy, follow and compare, and go on after a failure of a server."""
+"""Runs the flows of a migration in parallel. They copy, follow and compare, and resume after a server fails."""
 
 import math
 import threading
@@ -31,13 +31,13 @@ from topologies.waiting import Wait
 T = TypeVar("T")
 
 PATIENCE_SECONDS = 120.0
-"""How long nothing may move, for example while a failover or a broken network lasts."""
+"""Timeout without progress, for example during a failover or a network outage."""
 RETRY_SECONDS, REPORT_SECONDS = 0.5, 0.1
 SMALL_LAG_BYTES = 1 << 18
 FEW_KEYS = 2000
-"""So many keys are compared in a few hundredths of a second."""
+"""Few enough keys to compare during the write pause: they take a few hundredths of a second."""
 WORTHWHILE = 0.8
-"""Another round before writes pause has to leave at most this part of the keys, or of the changes, for the pause."""
+"""A round before the write pause counts as progress if it shrinks the remaining keys or changes to this fraction."""
 MOST_COMPARISONS = 8
 MOST_DIFFERENCES = 3
 COMPARING = "comparing all keys with the source's"
@@ -45,7 +45,7 @@ COMPARING = "comparing all keys with the source's"
 
 @dataclass(frozen=True)
 class Status:
-    """How far a migration is, for people who watch it. `received` and `expected` are bytes that relays get at the beginning."""
+    """The progress of a migration, for display. `received` and `expected` are bytes of the relays' initial sync."""
 
     phase: str
     received: int = 0
@@ -72,7 +72,7 @@ class Flows:
         self._checks: list[tuple[Flow, SourceCheck]] = []
         self.compared = Compared()
         self._openings: tuple[int, ...] | None = None
-        """How often each flow had been opened when everything was compared."""
+        """Each flow's connection count at the last full comparison. A reconnect invalidates that comparison."""
 
     @property
     def shards(self) -> tuple[str, ...]:
@@ -86,7 +86,7 @@ class Flows:
             self.mirror.close()
 
     def open(self) -> bool:
-        """Connect everything; returns whether an earlier run has copied something that counts. Raises StartAgain."""
+        """Connect all flows, and return whether they resume an earlier run. Raises StartAgain."""
         self._shards = self.target.find_shards()
         begun = [flow.open(self._shards) for flow in self.flows]
         if self.mirror and all(begun):
@@ -99,7 +99,7 @@ class Flows:
         self.catch_up()
 
     def catch_up(self, phase: str = "passing on changes") -> None:
-        """Pass on changes until there is hardly anything left, and hardly less than before."""
+        """Apply changes until the lag is small and has stopped shrinking."""
 
         def follow(flow: Flow) -> None:
             before, lag = math.inf, math.inf
@@ -110,7 +110,7 @@ class Flows:
         self._each(follow, phase)
 
     def reach(self, offsets: Sequence[int], seconds: float) -> None:
-        """Pass on everything up to these offsets of the source's primaries, without a second try."""
+        """Apply all changes up to these offsets of the source's primaries, without retries."""
         with ThreadPoolExecutor(len(self.flows), thread_name_prefix="flow") as pool:
             list(pool.map(lambda flow, offset: flow.reach(offset, seconds), self.flows, offsets))
 
@@ -145,14 +145,14 @@ class Flows:
             self.compared, self._openings = Compared((result,)), openings
 
     def _overwrite_opaque_keys(self) -> None:
-        """Their DUMPs differ, if only in order. A new copy is right without a comparison. Both sides must stand still."""
+        """Copy keys again whose DUMPs differ, perhaps only in order. Neither side may change meanwhile."""
         if self.target.is_stack:
             require_faithful_copies(self.target.access.inventory, [flow.relay.server for flow in self.flows])
         for flow in self.flows:
             flow.overwrite([(database, name) for database, names in opaque_keys(flow.control) for name in names])
 
     def _compare_until(self, few: int | None) -> None:
-        """Compare changed keys until there are `few`, or hardly fewer than before; without a number, once."""
+        """Compare changed keys until `few` remain or their number stops shrinking. Without `few`, compare once."""
         last = math.inf
         while True:
             self.catch_up()
@@ -186,12 +186,12 @@ class Flows:
 
     def check_against(self, source: Source) -> None:
         """Let later comparisons also look for keys that the relays hold differently than the source (source_check.py)."""
-        if not self.mirror:  # it reads the source itself
+        if not self.mirror:  # a mirror reads the source directly
             pairs = zip(self.flows, source.primaries, strict=True)
             self._checks = [(flow, SourceCheck(flow, server, source.login)) for flow, server in pairs]
 
     def correct_relays(self) -> None:
-        """Copy those keys from the source, to which nobody may write."""
+        """Copy the keys that `check_against` has found directly from the source, whose writes must be paused."""
         for _, check in self._checks:
             check.correct()
 
@@ -208,7 +208,7 @@ class Flows:
         before = self.mirror.written if self.mirror else 0
         time.sleep(seconds)
         offsets = present_offsets()
-        if self.mirror:  # it writes keys again also when a part of them has expired
+        if self.mirror:  # a mirror also rewrites a key when one of its fields expires
             self.mirror.require_notifications()
             return self.mirror.written > before
         return any(flow.is_written(offset) for flow, offset in zip(self.flows, offsets, strict=True))
@@ -219,12 +219,12 @@ class Flows:
             remove_surplus(self.flows)
 
     def count_surplus(self) -> tuple[int, int]:
-        """How many keys only the target has, and how many it has."""
+        """Return the number of keys that only the target has, and the target's total."""
         with self.standing_still():
             return count_surplus(self.flows)
 
     def remove_checkpoints(self) -> None:
-        """Leave nothing on the target but the data. A migration cannot go on afterwards."""
+        """Delete the checkpoints from the target. The migration cannot resume afterwards."""
         for flow in self.flows:
             for shard in flow.shards:
                 flow.writer(shard).remove_checkpoints()
@@ -243,7 +243,7 @@ class Flows:
 
     @contextmanager
     def standing_still(self) -> Iterator[None]:
-        """Stop all relays, which go on receiving, and bring the target to the same point."""
+        """Freeze all relays, which buffer incoming changes, and bring the target to the same offsets."""
         with ExitStack() as stack:
             for flow in self.flows:
                 stack.enter_context(flow.standing_still())
@@ -260,7 +260,7 @@ class Flows:
         return comparison
 
     def _each(self, do: Callable[[Flow], T], phase: str) -> list[T]:
-        """Do something with all flows side by side, and report how far they are."""
+        """Run a function on all flows in parallel, and report their progress."""
         stop = threading.Event()
         with ThreadPoolExecutor(len(self.flows), thread_name_prefix="flow") as pool:
             jobs = [pool.submit(self._persistently, flow, do, stop) for flow in self.flows]
@@ -274,7 +274,7 @@ class Flows:
                 stop.set()
 
     def _persistently(self, flow: Flow, do: Callable[[Flow], T], stop: threading.Event) -> T:
-        """Do something with a flow; after a failure of a server, open it again and go on from where the target is then."""
+        """Run a function on a flow. If a server fails, reconnect and resume from the target's checkpoint."""
         patience, seen, said = Wait("the servers of the migration", PATIENCE_SECONDS, RETRY_SECONDS), (0, 0), ""
         is_open = True
         while True:
@@ -303,7 +303,7 @@ class Flows:
 
 
 def remove_checkpoints(target: Target, sources: int) -> None:
-    """Remove what a migration from so many servers has noted on the target."""
+    """Delete the checkpoint of each source server from the target."""
     shards = target.find_shards()
     for number in range(1, sources + 1):
         for shard, name in checkpoint_names(shards, number).items():

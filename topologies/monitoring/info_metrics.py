@@ -1,4 +1,4 @@
-"""Stands in for redis_exporter while a server locks that out: the exporter opens a new connection for every scrape.
+"""Stands in for redis_exporter while a server refuses new connections: the exporter opens one for every scrape.
 
 The metrics that alerts need are read over the agent's kept connection and get the exporter's names, so their series continue.
 """
@@ -37,7 +37,7 @@ def exporter_has_failed(exported: str) -> bool:
 
 
 def stand_in(ask: Callable[..., Any]) -> str:
-    """The metrics of a server, which `ask` sends commands to; it returns None for no reply. Empty without any."""
+    """Read a server's metrics; empty if it does not answer. `ask` sends a command, and returns None without a reply."""
     fields = info_fields(ask("INFO", "all") or "")
     if fields.get("cluster_enabled") == "1" and fields.get("loading") == "0":
         fields |= info_fields(ask("CLUSTER", "INFO") or "")
@@ -67,7 +67,7 @@ def metrics(fields: Mapping[str, str]) -> Iterator[str]:
 
 
 def _parts(value: str) -> dict[str, str]:
-    """`calls=1,usec=5` by name."""
+    """Parse a value such as `calls=1,usec=5`."""
     return dict(re.findall(r"(\w+)=([^,]*)", value))
 
 

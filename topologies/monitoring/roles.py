@@ -1,7 +1,7 @@
-"""Asks all servers for their roles at the same moment, over connections that stay open: an answer costs a server microseconds.
+"""Polls the roles of all servers in parallel, over persistent connections. A reply costs a server microseconds.
 
-redis_exporter needs some hundred times as long for everything that it reports. So it is asked rarely, and a failover is still
-noticed within a second.
+A scrape of redis_exporter costs some hundred times as much. With this module it can be rare, while a failover is still noticed
+within a second.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -19,7 +19,7 @@ from topologies.servers.tls_handshake import ServedCertificate
 from topologies.spec.ports_and_subnets import DATA_PORT
 
 ANSWER_SECONDS = 0.6
-"""For all servers together; Prometheus asks every second."""
+"""Timeout for one poll of all servers; Prometheus scrapes every second."""
 MOST_THREADS = 384
 """A server that hangs keeps one thread waiting."""
 
@@ -34,7 +34,7 @@ class Roles:
         self._asking = Lock()
 
     def watch(self, servers: Iterable[Server]) -> None:
-        """Ask these servers from here on. Those that are asked already keep their connections."""
+        """Set the servers to poll. Those that stay keep their connections."""
         with self._asking:
             before = self._connections
             self._connections = {server: before.get(server) or KeptConnection(server) for server in servers}
@@ -49,7 +49,7 @@ class Roles:
         return next((connection for server, connection in self._connections.items() if server.url == url), None)
 
     def ask(self) -> str:
-        """The answers of all servers, in the format of Prometheus. A server gets no new question while one is open."""
+        """Poll all servers, and return Prometheus metrics. A server with a pending request gets no second one."""
         with self._asking:
             for server, connection in self._connections.items():
                 if server not in self._questions or self._questions[server].done():
@@ -66,7 +66,7 @@ class Roles:
 def _role_reply(connection: KeptConnection) -> Any:
     connection.renew_if_due()
     reply = connection.ask("ROLE")
-    # Only INFO tells a standby. Replicas of their own stack's primary are spared the question.
+    # Only INFO identifies a standby. It is not needed for a replica of its own stack's primary.
     if reply and reply[0] == "slave" and reply[2] not in (DATA_PORT, DATA_PORT + 1):
         info = connection.ask("INFO", "server", "replication")
         if info and (link := server_info(info).replication).is_standby:
@@ -77,7 +77,7 @@ def _role_reply(connection: KeptConnection) -> Any:
 def metrics(
     labels: Mapping[str, str], reply: Any, certificate: ServedCertificate | None = None, obstacle: Obstacle | None = None
 ) -> Iterator[str]:
-    """What a server's reply to ROLE says, one line per series; `reply` is None without an answer, and parsed for a standby."""
+    """Format a server's reply to ROLE, one line per series; `reply` is None without an answer, and parsed for a standby."""
     own = label_text(labels)
     if labels["kind"] == "endpoint":
         yield f"redis_endpoint_up{{{own}}} {int(reply is not None and reply[0] == 'master')}\n"

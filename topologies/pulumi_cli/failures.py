@@ -1,4 +1,4 @@
-"""Turns what a failed Pulumi command printed into an error with a way out."""
+"""Turns the output of a failed Pulumi command into an error with a remedy."""
 
 from collections.abc import Mapping
 
@@ -16,7 +16,7 @@ class NoPassphrase(Unreachable):
 
 
 def error_of(text: str, stack: str, backend: str, environment: Mapping[str, str]) -> ToolkitError:
-    """The error for the output of a Pulumi command that failed before it began. `backend` is a URL without a login."""
+    """Build the error for a Pulumi command that failed at startup. `backend` is a URL without a login."""
     text = " ".join(text.split())
     if "incorrect passphrase" in text:
         return Unreachable(passphrase.describe_wrong(stack, environment))

@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 
 QUERY_SECONDS = 120
 FEWER_COLLECTIONS = {"GOGC": "400"}
-"""For Pulumi and its providers: with a hundred nodes, a tenth less CPU time for 200 MB more memory."""
+"""Tunes Go's garbage collector in Pulumi and its providers. With 100 nodes, it trades 200 MB for a tenth of the CPU time."""
 EMPTY_VARIABLE = "REDIS_TOPOLOGIES_EMPTY"
 """Pulumi cannot unset a variable for one provider, but it can give it the value of another one."""
 
@@ -55,7 +55,7 @@ class Workspace:
 
     @property
     def backend_name(self) -> str:
-        """The URL for a message: without a login, which that of a database may have."""
+        """The backend's URL for messages, without the login that a database URL may contain."""
         return without_login(self.backend_url)
 
     @property

@@ -15,7 +15,7 @@ FIRST = "1"
 
 
 def renewed(props: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
-    """The outputs of the resource `Certificates` for these inputs; `known` are its present ones, which stay as far as possible.
+    """Compute the outputs of the resource `Certificates`, keeping as much of its current outputs (`known`) as possible.
 
     `names` are, for each node, the addresses and names under which it is reached; `ca_folder` is that of `tls.ca`; `rotation` is
     `Rotations.for_certificates`. Outputs: `ca` (the trusted certificates), `nodes` (certificates with private keys), `authority`,

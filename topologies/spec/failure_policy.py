@@ -46,7 +46,7 @@ class FailurePolicy:
 
     @property
     def fails_over_at_once(self) -> bool:
-        """Whether a crashed server is replaced without a timeout. Not where its own files promise more than a replica has."""
+        """Whether a crashed server is replaced without a timeout. It is not if a restart would lose nothing."""
         return self.failover_on_crash and self.fails_over and self.lost_when_killed != 0
 
     def writes_without(self, away: int) -> bool:
@@ -85,14 +85,14 @@ class FailurePolicy:
 
     @property
     def lost_when_killed(self) -> Budget:
-        """What a server has lost that was killed and restarts with its own data."""
+        """Seconds of writes that are lost when a killed server restarts from its own files."""
         if not self.aof:
             return "any"
         return EVERYSEC if self.fsync == "everysec" else 0.0
 
     @property
     def lost_without_power(self) -> Budget:
-        """What a server has lost whose machine lost power, and that restarts with its own data."""
+        """Seconds of writes that are lost when a server restarts from its own files after a power loss."""
         if not self.aof or self.fsync == "no":
             return "any"
         return EVERYSEC if self.fsync == "everysec" else 0.0

@@ -91,7 +91,7 @@ class StackConfig:
         return hashlib.sha256(found[0].encode()).hexdigest()[:16] if found else ""
 
     def noted_base(self) -> dict[str, str] | None:
-        """The deployed settings that this configuration saw last; None when it has no readable note of them."""
+        """The deployed settings as of this configuration's last sync; None if their note is missing or unreadable."""
         note = next((line.removeprefix(BASE_NOTE) for line in self._lines() if line.startswith(BASE_NOTE)), "")
         try:
             base = json.loads(note)

@@ -17,7 +17,7 @@ BOTH_SITES = "both_sites_writable"
 
 
 def with_other_site(judged: StackVerdict, access: Access, observation: Observation) -> StackVerdict:
-    """Trouble at the standby is only a warning for its source."""
+    """Add the other site's state to a verdict. A problem of the standby is only a warning for its source."""
     try:
         records = Site(access).read(answering(observation))
         if observation.is_standby:

@@ -128,7 +128,7 @@ def _drain(source: Source, successor: Link, stack: str) -> float:
 
 
 def _is_ordinary_replica(observation: Observation, name: str) -> bool:
-    """Such a node has followed a primary of its own site, and may have newer data than one that missed the promotion."""
+    """Whether a node has followed a primary of its own site. It may have newer data than one that missed the promotion."""
     return not (observation.of(name).is_standby or observation.of(name).is_unplaced)
 
 
@@ -218,7 +218,7 @@ def _without_followers(side: _Side) -> Iterator[None]:
 
 
 def _swap(new: _Side, old: _Side, primary: str) -> float | None:
-    """Returns the seconds in which neither site took writes, if this run has stopped them."""
+    """Move the writes to `new`. Returns the pause in seconds, or None if an earlier run had stopped the writes."""
     if new.primary:
         _refuse_writes(old)
         _take_writes(new, primary)
@@ -280,7 +280,7 @@ def _refuse_writes(old: _Side) -> None:
 
 def _take_writes(new: _Side, primary: str) -> None:
     access, inventory, fleet = new.site.access, new.site.inventory, new.fleet
-    ready = [node for node in new.before.nodes if node.is_standby and not node.loading]  # convergence fetches the others
+    ready = [node for node in new.before.nodes if node.is_standby and not node.loading]  # convergence attaches the others later
     waiting = {node.name: node.replication for node in ready if node.replication}
     own = waiting.pop(primary, None)
     current = [name for name, link in waiting.items() if own and link.replication_id == own.replication_id]

@@ -45,7 +45,8 @@ def parse_record(text: str) -> Record:
 def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:
     """The node to promote without the other site; None when none has a whole copy.
 
-    Offsets compare only within one history. A node that has refused older data decides which; otherwise the last one in sync.
+    Offsets compare only within one history. The history of a node that has refused older data wins, and otherwise that of the
+    node that was in sync last.
     """
     nodes = [node for node in observation.nodes if node.name in records and node.is_standby and not node.loading]
     nodes = [node for node in nodes if node.keys or (records[node.name].synced_at and not node.is_stale)]

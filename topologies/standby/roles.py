@@ -12,7 +12,7 @@ from topologies.stack.inventory import Access, Inventory
 from topologies.switchover import BARRED, ORDINARY
 
 MARK = ("CONFIG", "SET", "replica-announced", "no", PRIORITY, BARRED, "masteruser", "nobody")
-"""What tells the nodes of a standby from other replicas."""
+"""These settings distinguish the nodes of a standby from other replicas."""
 SAVE_ROLE = ("CONFIG", "REWRITE")
 
 
@@ -40,13 +40,13 @@ def stop_watching(observation: Observation, inventory: Inventory) -> list[Action
 
 
 def into_standby(node: NodeState) -> Action:
-    """A replica keeps its link for now: the other site may still need the last writes from it."""
+    """Make a node part of a standby. A replica keeps its link, because the other site may still need its last writes."""
     demotion = (("REPLICAOF", *PLACEHOLDER),) if node.is_primary else ()
     return Action(node.name, (MARK, *demotion, SAVE_ROLE), None)
 
 
 def out_of_standby(inventory: Inventory, name: str, primary: str, is_current: bool) -> Action:
-    """Sentinels may promote a node that `is_current` at once; convergence allows that for others when they are in sync."""
+    """Make a standby node the primary, or its replica. Unless it `is_current`, sentinels may promote it only after a sync."""
     settings: dict[str, Word] = {
         "replica-announced": "yes",
         "replica-announce-ip": inventory.node(name).address,

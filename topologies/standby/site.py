@@ -85,7 +85,7 @@ def answering(observation: Observation) -> list[str]:
 
 
 def _project(access: Access) -> Project | None:
-    """None inside a Pulumi program."""
+    """The project that the stack was opened from; None inside a Pulumi program."""
     return access.origin.project if isinstance(access, DeployedAccess) else None
 
 

@@ -68,7 +68,7 @@ class Source:
         return server_info(answer)
 
     def primaries(self, needs_all_nodes: bool = False) -> dict[str, ServerInfo]:
-        """By address. Raises Unreachable when there is none, and InvalidInput for a wrong password or CA."""
+        """Each primary's INFO by address. Raises Unreachable when there is none, and InvalidInput for a wrong password or CA."""
         with ThreadPoolExecutor() as pool:
             jobs = {address: pool.submit(self.info, address) for address in self.addresses}
         silent = {address: error for address, job in jobs.items() if isinstance(error := job.exception(), Unreachable)}

@@ -176,7 +176,7 @@ def require_new(known: str | None, settings: BackupSettings, stack: str) -> None
 
 
 def ensure_password(job: JobContext) -> bool:
-    """Make a password if there is none; returns whether there is a repository that it opens. Call it with the lock held.
+    """Create a password if there is none, and return whether the repository exists. Call it with the lock held.
 
     Raises Unreachable for a repository with another password. A local repository is not opened when there was a password before:
     that takes restic half a second, and the next command opens it anyway.

@@ -23,7 +23,7 @@ from topologies.spec.fields.backup import SFTP
 
 NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 10, 11, 12
 NO_BUCKET = "bucket does not exist"
-"""An object store's error, after which restic keeps trying, unless it is asked to make the repository."""
+"""An object store's error that restic retries in every command but `init`."""
 LOCK_PATIENCE = "30s"
 """How long a command waits for another process that has locked the repository."""
 REACH_SECONDS = 30.0

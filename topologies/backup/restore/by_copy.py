@@ -38,7 +38,7 @@ def copy_into_closed_stack(
     access: Access, contents: Sequence[Content], replace: bool, name: str, say: Report = ignore, watch: CopyProgress = ignore,
     within_up: bool = False,
 ) -> CopyResult:  # fmt: skip
-    """Copy `contents` into a stack while applications are locked out; `name` tells them apart from what else is restored.
+    """Copy `contents` into a stack while applications are locked out; `name` identifies this restore.
 
     `within_up`: the caller is `pulumi up`. Raises Busy while a conflicting command runs, and what `copy_into_stack` raises.
     """
@@ -50,7 +50,7 @@ def copy_into_closed_stack(
     ):
         unfinished = closed_purposes(access, start_nodes(access, containers))
 
-        # Nobody can have written to a stack that is still closed, so the data that it holds was given up at the first try.
+        # A stack that is still closed has no new writes, and the first attempt has already given up its old data.
         given_up = replace or (bool(unfinished) and all(map(is_given_up, unfinished)))
 
         def close(last_look: Callable[[], None]) -> None:

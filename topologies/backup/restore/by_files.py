@@ -57,7 +57,7 @@ SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
 """Sets the timeout of a load. Servers typically load about 380 MB/s."""
 OPEN = "open to applications; if interrupted from here on, run `redis-topologies up` for the replicas"
 Proof = Literal["files", "digest", "none"]
-"""What a restore needs before it opens the stack. Where files prove nothing, the digest is compared."""
+"""How the data is verified before the stack opens. If the check by files is inconclusive, digests are compared."""
 
 log = logging.getLogger(__name__)
 
@@ -280,7 +280,7 @@ def _read_capacities(access: Access, nodes: Collection[NodeEntry]) -> dict[str, 
 def _require_unchanged(
     access: Access, manifest: Manifest, shard: int | None, files: Mapping[str, ShardRecord], given_up: bool
 ) -> None:
-    """Look again at a stack that applications could use while the files were fetched.
+    """Check the stack again, because applications could use it while the files were fetched.
 
     Raises CheckFailed when they have written something, unless that is given up, or when another node was promoted, because only
     the former primary has the files; FilesDoNotFit when slots have moved.
@@ -358,7 +358,7 @@ def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: fl
     And a replica that starts while others still take its primary for failed could be promoted, without any data.
     """
     cluster = access.inventory.cluster
-    seconds += 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # the others forgive a failure after two of these
+    seconds += 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # peers clear the FAIL flag after two node timeouts
     wait_until(
         "the cluster to accept the restored primaries",
         lambda: ", ".join(not_serving(observe(access), primaries)),

@@ -13,7 +13,7 @@ from topologies.stack.inventory import Inventory, NodeEntry, database_limit
 
 
 class FilesDoNotFit(CheckFailed):
-    """The stack cannot load the files of the backup as they are. Its keys can be copied one by one (restore_by_copy.py)."""
+    """The stack cannot load the files of the backup as they are. Its keys can be copied one by one (by_copy.py)."""
 
 
 def reading_problem(source: tuple[str, str], target: tuple[str, str]) -> str | None:

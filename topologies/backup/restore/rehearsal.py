@@ -31,13 +31,13 @@ from topologies.throwaway.stack import throwaway_stack
 PURPOSE = "rehearsal"
 KEY_PURPOSE = "key rehearsal"
 ANY_STACK = "any"
-"""Whose key it is, only the opened key tells."""
+"""A placeholder, because the stack's name is known only after the key is decrypted."""
 KEYS_TO_TRY = 200
 
 
 @contextmanager
 def opened_with_key(key: str, passphrase: str) -> Iterator[StackBackups]:
-    """The backups that an exported key opens, with nothing else that this machine knows about them.
+    """Open backups with an exported key alone, as a new machine would.
 
     The repository's password and secrets are on a temporary volume meanwhile. Raises InvalidInput for a wrong passphrase.
     """
@@ -82,7 +82,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
             limit = backups.settings.objectives.rto_seconds
             if limit and outcome["rto_seconds"] > limit:
                 raise CheckFailed(f"it took {outcome['rto_seconds']:.1f} s, backup.objectives.rto_seconds is {limit:g}")
-    except Busy:  # another one is at work, which proves nothing about this backup
+    except Busy:  # another rehearsal is running, which is no failure of this backup
         raise
     except ToolkitError as error:
         run_job(backups, Record(manifest.id, "rehearsal", "failed", {"reason": str(error)}))
@@ -107,7 +107,7 @@ def _outcome(manifest: Manifest, done: FileRestoreResult, up_seconds: float) -> 
 
 
 def _use_as_application(access: Access) -> None:
-    """Write and read as an application does, on every shard; raises CheckFailed when something comes back otherwise."""
+    """Write and read as an application does, on every shard; raises CheckFailed if a value differs."""
     client: Any = application_client(access, decode_responses=True)
     try:
         for number in range(KEYS_TO_TRY):

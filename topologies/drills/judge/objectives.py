@@ -1,4 +1,4 @@
-"""Compares what was measured with the objectives of the stack, which `topologies.stack.objectives` defines."""
+"""Compares what was measured with the objectives of the stack, which `topologies.spec.objectives` defines."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -50,7 +50,7 @@ def provide_image(client: Any, image: str, report: Report = to_stderr) -> None:
     with _one_build_at_a_time(image):
         if not inspect_image(client, image):
             built = _build(client, image, recipe, report)
-            if inspect_image(client, image):  # another user of the engine was faster, and may run nodes of it already
+            if inspect_image(client, image):  # a concurrent build finished first, and nodes may already use its image
                 client.api.remove_image(built)
             else:
                 client.api.tag(built, *image.split(":"))

@@ -87,7 +87,7 @@ def delete_old_copies(
         try:
             engines[old.host].api.remove_volume(old.volume)
         except APIError as error:
-            if error.status_code == IN_USE:  # by the node itself: its host was only renamed
+            if error.status_code == IN_USE:  # the node still uses it: its host was only renamed
                 continue
             raise
         report(f"deleted {old.volume} on host {old.host}: {old.node.name} runs on {old.node.docker_host}, with newer data")

@@ -40,7 +40,7 @@ STEPS = {
 }
 """Progress lines, by the kind of resource, Pulumi's operation and the event. The nodes report the rest themselves."""
 SUBJECTS = {"Container": "{name}: ", "Gate": "{name}: ", "Volume": "volume {name}: ", "Network": "network: "}
-"""What an error is about. Errors of other resources say that themselves."""
+"""The subject of an error, by kind of resource. Other resources name it in their own messages."""
 NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
 
 

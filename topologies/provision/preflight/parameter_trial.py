@@ -30,7 +30,7 @@ SCRIPT = f'printf "%s" "$0" > trial.conf; exec {START_SERVER}'
 
 
 def has_changed(plan: Plan, state: EngineState) -> bool:
-    """Whether an existing stack gets other parameters or another image. A label of the carrier has those of the last `up`."""
+    """Whether the parameters or the image differ from those of the last `up`, which a label of the carrier records."""
     carrier = next((container for container in state.containers if container.name == plan.carrier), None)
     return carrier is not None and carrier.labels.get(PARAMETERS_LABEL) != plan.carrier_labels.get(PARAMETERS_LABEL)
 

@@ -387,7 +387,7 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
 def _at_gates(
     args: TopologyArgs, nodes: Sequence[PlannedNode], hosts: Mapping[str, HostResources], stack: pulumi.Output[dict[str, Any]]
 ) -> dict[str, dict[str, Any]]:
-    """The inputs of each node's gate, see `GateProvider`. Unless nodes get other places or ports, all find the same stack."""
+    """The inputs of each node's gate, see `GateProvider`. All gates see the same stack, unless hosts or ports change."""
     inputs: dict[str, dict[str, Any]] = {}
     first: pulumi.Output[str] | None = None
     for number, node in enumerate(nodes, start=1):

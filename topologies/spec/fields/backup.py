@@ -29,7 +29,9 @@ CRON_FIELDS = 5
 
 def _cron(value: str) -> str:
     try:
-        if len(value.split()) != CRON_FIELDS:  # cronsim also takes six, the first for seconds: a backup every second
+        if (
+            len(value.split()) != CRON_FIELDS
+        ):  # cronsim accepts a sixth field for seconds, which could start a backup every second
             raise CronSimError(f"it has {len(value.split())} fields instead of {CRON_FIELDS}")
         CronSim(value, _ANY_MOMENT)
     except CronSimError as error:
@@ -60,7 +62,7 @@ def _location(value: str) -> str:
 
 
 def _certificates(value: str) -> str:
-    """The certificates themselves, so that agents and jobs need no file of this machine. `value` is a PEM file, or its text."""
+    """Resolve a PEM file, or PEM text, to the text, because agents and jobs cannot read this machine's files."""
     text = value
     if PEM_BEGIN not in value:
         try:
@@ -197,10 +199,10 @@ class BackupSettings(_Section):
 
     @property
     def needs_agent(self) -> bool:
-        """Whether the stack needs a container that works by itself."""
+        """Whether the stack needs the backup agent."""
         return self.schedule is not None or self.point_in_time
 
     @property
     def zone(self) -> ZoneInfo:
-        """By the rules of this machine; in containers, `JobContext.zone` has those of the machine that declared it."""
+        """The time zone, from this machine's database. Code in containers uses `JobContext.zone` instead."""
         return time_zone(self.time_zone)

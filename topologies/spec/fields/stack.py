@@ -30,7 +30,7 @@ DEFAULT_REPLICAS = {"standalone": 0, "replication": 2, "sentinel": 2, "cluster":
 DEFAULT_LAG_SECONDS = 5
 LOOPBACK = "127.0.0.1"
 MAX_SECONDS = 3600
-"""Upper limit of time-outs: a failover after more than an hour of silence helps nobody."""
+"""Upper limit of timeouts: a failover after more than an hour of silence helps nobody."""
 
 
 def _words_to_bool(value: object) -> object:
