@@ -9,7 +9,7 @@ from topologies.spec.default_objectives import failover_bound_seconds, policy_of
 from topologies.spec.failure_policy import EVERYSEC, FailurePolicy
 from topologies.spec.fields.stack import Spec
 
-IN_FLIGHT = "what the primary had not yet sent to the replica that takes over (milliseconds)"
+IN_FLIGHT = "writes that had not reached the new primary are lost (milliseconds)"
 
 
 @dataclass(frozen=True)
@@ -43,20 +43,20 @@ def _server_killed(policy: FailurePolicy) -> str:
             kept += f" (on a slow disk up to {EVERYSEC:g} s of writes)"
         return f"if it comes back {kept}, else {IN_FLIGHT}" if policy.fails_over else kept
     if policy.fails_over:
-        return f"lost is {IN_FLIGHT}"
+        return IN_FLIGHT
     if policy.replicas:
         return "the primary stays down, its replicas keep what they received; switching over is up to you"
-    return "lost is everything since the last save point" if policy.rdb else "everything is lost"
+    return "all writes since the last save point are lost" if policy.rdb else "everything is lost"
 
 
 def _machine_loses_power(policy: FailurePolicy) -> str:
     if policy.aof:
         return {
-            "always": f"lost is {IN_FLIGHT}" if policy.in_flight else "nothing is lost",
+            "always": IN_FLIGHT if policy.in_flight else "nothing is lost",
             "everysec": f"up to {EVERYSEC:g} s of writes are lost",
-            "no": "lost is what the kernel had not yet written, mostly up to 30 s",
+            "no": "writes that the kernel had not flushed are lost, usually up to 30 s",
         }[policy.fsync]
-    return "lost is everything since the last save point" if policy.rdb else "everything is lost"
+    return "all writes since the last save point are lost" if policy.rdb else "everything is lost"
 
 
 def _primary_cut_off(policy: FailurePolicy) -> str:

@@ -16,11 +16,11 @@ def promised(topology: str, **fields: Any) -> Guarantees:
     ("topology", "policy", "sentence"),
     [
         ("standalone", "aof", "nothing is lost (on a slow disk up to 2 s of writes)"),
-        ("standalone", "rdb", "lost is everything since the last save point"),
+        ("standalone", "rdb", "all writes since the last save point are lost"),
         ("standalone", "none", "everything is lost"),
         ("replication", "rdb", "the primary stays down, its replicas keep what they received; switching over is up to you"),
-        ("cluster", "aof", "lost is what the primary had not yet sent to the replica that takes over (milliseconds)"),
-        ("cluster", "none", "lost is what the primary had not yet sent to the replica that takes over (milliseconds)"),
+        ("cluster", "aof", "writes that had not reached the new primary are lost (milliseconds)"),
+        ("cluster", "none", "writes that had not reached the new primary are lost (milliseconds)"),
     ],
 )  # fmt: skip
 def test_what_a_killed_server_costs(topology: str, policy: str, sentence: str) -> None:
@@ -37,8 +37,8 @@ def test_a_killed_server_that_lets_nothing_wait_loses_nothing(fsync: str) -> Non
     [
         ("aof", "always", "nothing is lost"),
         ("both", "everysec", "up to 2 s of writes are lost"),
-        ("aof", "no", "lost is what the kernel had not yet written, mostly up to 30 s"),
-        ("rdb", "always", "lost is everything since the last save point"),
+        ("aof", "no", "writes that the kernel had not flushed are lost, usually up to 30 s"),
+        ("rdb", "always", "all writes since the last save point are lost"),
         ("none", "always", "everything is lost"),
     ],
 )
@@ -49,7 +49,7 @@ def test_what_a_power_cut_costs(policy: str, fsync: str, sentence: str) -> None:
 
 def test_syncing_every_write_does_not_save_what_a_failover_loses() -> None:
     made = promised("cluster", persistence={"aof": {"fsync": "always"}})
-    assert made.machine_loses_power.startswith("lost is what the primary had not yet sent")
+    assert made.machine_loses_power.startswith("writes that had not reached the new primary")
 
 
 @pytest.mark.parametrize(
