@@ -49,6 +49,7 @@ from topologies.progress import Report
 from topologies.servers.replies import format_slots
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+from topologies.user_files import read_user_text
 
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]
@@ -267,11 +268,7 @@ def rehearse_command(
     if key is not None:
         if if_due or stack or context.obj:
             raise UsageError("--key says which stack's backups are meant; leave --stack and --if-due out")
-        try:
-            text = key.read_text()
-        except (OSError, UnicodeDecodeError) as error:
-            raise UsageError(f"--key {key} cannot be read: {error}") from None
-        with opened_with_key(text, passphrase(twice=False)) as opened:
+        with opened_with_key(_read_key(key), passphrase(twice=False)) as opened:
             show_rehearsal(rehearse(opened, None, backup, make_console(stderr=True).print), as_json)
         return
     found = stack_of(context, stack)
@@ -323,10 +320,17 @@ def import_key_command(
 ) -> None:
     """Import an exported key, so that this stack reads the repository of another machine."""
     backups = backups_of(stack_of(context, stack))
-    origin = run_job(backups, protocol.ImportKey(file.read_text(), passphrase(twice=False), replace))
+    origin = run_job(backups, protocol.ImportKey(_read_key(file), passphrase(twice=False), replace))
     make_console().print(
         f"stack {backups.stack} has the key of the backups of stack {origin.stack} (repository {origin.repository})",
     )
+
+
+def _read_key(file: Path) -> str:
+    try:
+        return read_user_text(file)
+    except (OSError, UnicodeDecodeError) as error:
+        raise UsageError(f"the key {file} cannot be read: {error}; name a file that `backup export-key` wrote") from None
 
 
 def passphrase(twice: bool) -> str:

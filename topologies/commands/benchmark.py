@@ -13,6 +13,7 @@ from topologies.benchmark.measure import run as run_benchmark
 from topologies.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, InvalidInput
+from topologies.user_files import read_user_text
 
 SATURATED = 0.9
 """Part of a processor from which a client process is the bottleneck."""
@@ -60,7 +61,7 @@ def main(
 
 def _read(path: Path) -> Result:
     try:
-        return read_result(path.read_text(encoding="utf-8"), str(path))
+        return read_result(read_user_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
         raise InvalidInput(f"{path} cannot be read: {error}; make it with `redis-topologies benchmark --json > {path}`") from None
 

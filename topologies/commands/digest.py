@@ -21,6 +21,7 @@ from topologies.data.digest import Comparison, Digest, compare_until_certain, of
 from topologies.data.server_digest import Watch
 from topologies.data.stack_digest import StackDigest, digest_stack
 from topologies.errors import ExitCode, UsageError
+from topologies.user_files import read_user_text
 
 
 def main(
@@ -58,7 +59,7 @@ def main(
 def earlier(path: Path) -> Digest:
     """A digest from the output of --json; raises UsageError when there is none in it."""
     try:
-        data = json.loads(path.read_text())
+        data = json.loads(read_user_text(path))
         return of_data(data.get("total", data))
     except (OSError, ValueError, AttributeError) as error:
         raise UsageError(f"--against {path} cannot be read as the output of redis-topologies digest --json: {error}") from None

@@ -33,6 +33,7 @@ from topologies.plural import plural
 from topologies.progress import Report
 from topologies.servers.application_client import primary_name
 from topologies.stack.inventory import Access
+from topologies.user_files import read_user_text
 
 app = new_app(help=__doc__)
 
@@ -181,7 +182,7 @@ def progress_on(console: Console) -> Report:
 def read_origin(file: Path) -> str:
     """Read the PostgreSQL URL from a file, which keeps its password off the command line. Raises InvalidInput."""
     try:
-        url = file.read_text(encoding="utf-8").strip()
+        url = read_user_text(file).strip()
         parse_postgres_url(url)
     except (OSError, ValueError) as error:
         raise InvalidInput(f"--origin {file} cannot be used: {error}") from None

@@ -12,7 +12,7 @@ import shlex
 import ssl
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
@@ -49,6 +49,7 @@ from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+from topologies.user_files import read_pem, read_user_text
 
 PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
 SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable
@@ -296,15 +297,15 @@ def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
 
 
 def _login(address: SourceAddress, files: LoginFiles) -> Login:
-    password = _read(files.password).removesuffix("\n") if files.password else os.environ.get(PASSWORD, "")
+    password = _read(files.password, read_user_text).removesuffix("\n") if files.password else os.environ.get(PASSWORD, "")
     if files.key and not files.certificate:
         raise UsageError("--key is the key of a client certificate; name that with --cert")
     if not address.is_encrypted:
         if files.certificate:
             raise UsageError("--cert is for a source with TLS; begin the address with rediss://")
         return Login(address.user, password)
-    ca = _read(files.authority) if files.authority else system_certificates()
-    certificate = "\n".join(_read(file) for file in (files.certificate, files.key) if file)
+    ca = _read(files.authority, read_pem) if files.authority else system_certificates()
+    certificate = "\n".join(_read(file, read_pem) for file in (files.certificate, files.key) if file)
     _require_readable(ca, "", f"{files.authority or 'the list of trusted certificates'} holds no certificate in PEM form")
     _require_readable(ca, certificate, "--cert and --key are not a certificate and its unencrypted key in PEM form")
     return Login(address.user, password, ca, certificate, is_private_ca=files.authority is not None)
@@ -315,13 +316,13 @@ def _require_readable(ca: str, certificate: str, problem: str) -> None:
         if not ca.strip():
             raise InvalidInput(problem)
         foreign_encryption(ca, ForeignTls(certificate))
-    except (ssl.SSLError, TypeError) as error:  # TypeError: the text is not ASCII
+    except ssl.SSLError as error:
         raise InvalidInput(f"{problem}: {error}") from None
 
 
-def _read(file: Path) -> str:
+def _read(file: Path, reader: Callable[[Path], str]) -> str:
     try:
-        return file.read_text()
+        return reader(file)
     except (OSError, UnicodeDecodeError) as error:
         raise InvalidInput(f"{file} cannot be read: {error}") from None
 

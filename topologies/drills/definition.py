@@ -17,6 +17,7 @@ from topologies.spec.fields.backup import REST
 from topologies.spec.objectives import Objectives
 from topologies.spec.ports_and_subnets import port_shift
 from topologies.stack.inventory import Inventory, Topology
+from topologies.user_files import read_user_text
 
 CATALOGUE = Path(__file__).with_name("catalogue")
 Action = Literal[
@@ -194,8 +195,8 @@ class Drill(_Model):
 def read(path: Path) -> Drill:
     """Read a drill from its file; raises InvalidInput with every problem."""
     try:
-        data: Any = yaml.safe_load(path.read_text(encoding="utf-8"))
-    except (yaml.YAMLError, OSError) as error:
+        data: Any = yaml.safe_load(read_user_text(path))
+    except (yaml.YAMLError, OSError, UnicodeDecodeError) as error:
         raise InvalidInput(f"{path.name} cannot be read: {error}") from None
     if not isinstance(data, Mapping):
         raise InvalidInput(f"{path.name} is not a drill: it has no fields")

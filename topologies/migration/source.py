@@ -17,6 +17,7 @@ from topologies.servers.replies import cluster_nodes, items, keys_by_database, p
 from topologies.spec.engine_versions import version_key
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import DEFAULT_DATABASES, Topology
+from topologies.user_files import read_pem
 
 SCHEMES = {"redis": False, "rediss": True}
 RELAY_NAME = "relay.redis-topologies"
@@ -97,7 +98,7 @@ def system_certificates() -> str:
     found = next((path for path in (paths.cafile, paths.openssl_cafile) if path and Path(path).exists()), None)
     if found is None:
         raise InvalidInput("this machine has no list of trusted certificates; name the authority of the source with --ca")
-    return Path(found).read_text()
+    return read_pem(Path(found))
 
 
 def find_source(address: SourceAddress, login: Login, sentinel_password: str = "") -> Source:

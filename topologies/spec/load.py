@@ -1,6 +1,5 @@
 """Loads a spec: YAML and overrides in; a valid `Spec`, or every problem at once, out."""
 
-import codecs
 import copy
 import os
 from collections.abc import Iterable, Mapping
@@ -19,6 +18,7 @@ from topologies.spec.overrides import apply_overrides
 from topologies.spec.problems import SpecFinding, SpecFindings
 from topologies.spec.spellings import SHORTHANDS, standard_spelling
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
+from topologies.user_files import encoding_of
 
 LONGEST_FILE = 1024 * 1024
 ANY_STACK = "spec"
@@ -151,10 +151,8 @@ def decode(content: bytes, source: str) -> str:
     """The text of a spec, whatever the locale is; raises InvalidInput."""
     if len(content) > LONGEST_FILE:
         raise InvalidInput(f"{source} has {len(content)} bytes, so it is not a spec; is it the right file?")
-    # Windows PowerShell writes UTF-16 with a byte-order mark.
-    encoding = "utf-16" if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
     try:
-        return content.decode(encoding)
+        return content.decode(encoding_of(content))
     except UnicodeDecodeError as error:
         raise InvalidInput(f"{source} is not UTF-8 text (byte {error.start + 1}); save it as UTF-8") from None
 

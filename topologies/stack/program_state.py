@@ -7,6 +7,7 @@ from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
 from topologies.pulumi_cli.state_file import revealed
+from topologies.user_files import read_user_text
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
@@ -15,7 +16,7 @@ COMPONENT_TYPE = "redis:topology:Topology"
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
     """The stacks in a file of saved outputs, by name: exported on their own, or each as one output."""
     try:
-        data = json.loads(path.read_text())
+        data = json.loads(read_user_text(path))
     except (OSError, ValueError) as error:
         raise InvalidInput(f"--outputs {path} cannot be read: {error}; write it with `{SAVE}`") from None
     values = [data, *data.values()] if isinstance(data, dict) else []

@@ -3,6 +3,7 @@
 import hashlib
 import shlex
 import ssl
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -17,6 +18,7 @@ from topologies.servers.timeouts import DEFAULT_TIMEOUTS
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.program_project import SavedOutputs
+from topologies.user_files import read_pem, read_user_text
 
 
 @dataclass(frozen=True)
@@ -89,20 +91,22 @@ def read_source(declared: StandbyOf, folder: Path) -> Source:
         if declared.stack not in saved.outputs():
             raise InvalidInput(f"standby_of.stack is {declared.stack}, but {declared.outputs} has {', '.join(saved.outputs())}")
         return Source.of(saved.by_full_name(declared.stack).access())
-    ca, password = _read(declared, "ca_file"), _read(declared, "password_file")
+    ca = _read(declared, "ca_file", read_pem)
     try:
         ssl.create_default_context(cadata=ca)
-    except (ssl.SSLError, TypeError):  # TypeError: not ASCII
+    except ssl.SSLError:
         raise InvalidInput(f"standby_of.ca_file is {declared.ca_file}, which has no certificate in PEM form") from None
-    return Source(declared.stack, tuple(declared.addresses or ()), ca, password)
+    return Source(declared.stack, tuple(declared.addresses or ()), ca, _read(declared, "password_file", read_user_text))
 
 
-def _read(declared: StandbyOf, name: str) -> str:
+def _read(declared: StandbyOf, name: str, reader: Callable[[Path], str]) -> str:
     file = Path(getattr(declared, name))
     try:
-        content = file.read_text(errors="replace").strip()
+        content = reader(file).strip()
     except OSError as error:
         raise InvalidInput(f"standby_of.{name} is {file}, which cannot be read: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise InvalidInput(f"standby_of.{name} is {file}, which is not text; save it as UTF-8") from None
     if not content:
         raise InvalidInput(f"standby_of.{name} is {file}, which is empty")
     return content

@@ -12,6 +12,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
 from topologies.byte_sizes import MIB, Bytes
 from topologies.spec.time_zones import time_zone
+from topologies.user_files import read_pem
 
 VOLUME = "volume"
 """The default repository: a Docker volume of the stack, which `pulumi destroy` does not delete."""
@@ -66,7 +67,7 @@ def _certificates(value: str) -> str:
     text = value
     if PEM_BEGIN not in value:
         try:
-            text = Path(value).expanduser().read_text()
+            text = read_pem(Path(value).expanduser())
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else "no text"
             raise ValueError(
@@ -74,7 +75,7 @@ def _certificates(value: str) -> str:
             ) from None
     try:
         ssl.create_default_context(cadata=text)
-    except ssl.SSLError:
+    except (ssl.SSLError, TypeError):  # TypeError: the text in the spec is not ASCII
         raise ValueError("holds no certificate; use a PEM file, which begins with -----BEGIN CERTIFICATE-----") from None
     return text
 

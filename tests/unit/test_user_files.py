@@ -1,0 +1,66 @@
+"""Files that users name give the same result, whichever editor or shell has written them."""
+
+import json
+
+import pytest
+
+from tests.unit.backup.test_private_ca import CERTIFICATE
+from topologies.commands.drill import read_origin
+from topologies.commands.migrate import LoginFiles, _login
+from topologies.drills.definition import CATALOGUE, find, read
+from topologies.errors import InvalidInput
+from topologies.migration.source import SourceAddress
+from topologies.spec.fields.backup import BackupSettings
+from topologies.spec.fields.standby import StandbyOf
+from topologies.stack.program_state import read_outputs
+from topologies.standby.source import read_source
+
+BUNDLE = f"# Főtanúsítvány\n{CERTIFICATE}"
+
+
+@pytest.fixture(params=[("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")], ids=["unix", "notepad", "powershell"])
+def saved(request, tmp_path):
+    encoding, newline = request.param
+
+    def save(name, text):
+        (tmp_path / name).write_text(text, encoding=encoding, newline=newline)
+        return tmp_path / name
+
+    return save
+
+
+def test_the_login_of_a_standby(saved, tmp_path):
+    files = {"ca_file": saved("ca", BUNDLE).name, "password_file": saved("password", "sécret\n").name}
+    source = read_source(StandbyOf(stack="main", addresses=["site:1"], **files), tmp_path)
+    assert source.password == "sécret"
+    assert source.ca.endswith(CERTIFICATE.strip())
+
+
+def test_the_login_of_a_migration(saved):
+    files = LoginFiles(password=saved("password", "sécret\n"), authority=saved("ca", BUNDLE), certificate=None, key=None)
+    login = _login(SourceAddress.parse("rediss://source:6379"), files)
+    assert login.password == "sécret"
+    assert login.ca.endswith(CERTIFICATE)
+
+
+def test_the_authority_of_a_backup_repository(saved):
+    assert BackupSettings(ca=str(saved("ca", BUNDLE))).ca.endswith(CERTIFICATE)
+
+
+def test_saved_outputs(saved):
+    outputs = {"inventory": {"stack": "shop"}, "credentials": {"app": "secret"}}
+    assert read_outputs(saved("outputs.json", json.dumps(outputs, indent=2))) == {"shop": outputs}
+
+
+def test_the_url_of_an_origin(saved):
+    assert read_origin(saved("url", "postgresql://app:secret@db/shop\n")) == "postgresql://app:secret@db/shop"
+
+
+def test_a_drill(saved):
+    assert read(saved("switchover.yaml", (CATALOGUE / "switchover.yaml").read_text())) == find("switchover")
+
+
+def test_a_drill_that_is_no_text_is_refused(tmp_path):
+    (tmp_path / "mine.yaml").write_bytes(b"title: \xe9")
+    with pytest.raises(InvalidInput, match="cannot be read"):
+        read(tmp_path / "mine.yaml")
