@@ -121,6 +121,13 @@ class Drill(_Model):
         """Whether the fault would harm whatever else is on the disk of the user's stack."""
         return self.fault.do in ("power-loss", "fill-disk")
 
+    @property
+    def own_objectives(self) -> Objectives:
+        """`objectives`, with no default bound on a restart unless one primary crashes: that bound assumes a failover."""
+        if self.kind != "restart" or self.fault.target.startswith("primary"):
+            return self.objectives
+        return self.objectives.with_defaults(Objectives(unavailable={"restart": "any"}))
+
     def on_topology(self, topology: Topology) -> "Drill":
         """The drill with the fields of `per_topology`; raises InvalidInput if these are invalid."""
         if topology not in self.per_topology:

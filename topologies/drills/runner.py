@@ -318,7 +318,7 @@ def criteria_of(request: DrillRequest, load: Load, inventory: Inventory) -> Crit
         shards=inventory.shards,
         nodes=tuple(node.name for node in inventory.data_nodes),
         observers=tuple(node.name for node in inventory.nodes),
-        objectives=objectives_of(inventory, drill.objectives, waits),
+        objectives=objectives_of(inventory, drill.own_objectives, waits),
         policy=policy_of(inventory, waits),
         roles_kept=request.check_roles,
         workloads=request.workloads,

@@ -11,6 +11,8 @@ from topologies.drills.definition import catalogue, read
 from topologies.drills.faults.create import FAULTS
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.drills.judge.objectives import objectives_of
+from topologies.drills.load.load_plan import Load
+from topologies.drills.runner import DrillRequest, criteria_of
 from topologies.errors import InvalidInput
 from topologies.paths import PROJECT_FOLDER
 from topologies.stack.inventory import Inventory
@@ -146,3 +148,18 @@ def test_only_repositories_whose_files_a_drill_can_reach_are_damaged(repository:
 def test_the_guide_names_every_drill() -> None:
     guide = (PROJECT_FOLDER / "docs" / "guide" / "drills.md").read_text()
     assert [name for name in catalogue() if f"`{name}`" not in guide] == []
+
+
+@pytest.mark.parametrize(
+    ("target", "objectives", "limit"),
+    [
+        ("primary", "{}", "bound"), ("primary of shard 2", "{}", "bound"),
+        ("all", "{}", "any"), ("shard", "{}", "any"), ("primaries", "{}", "any"), ("all", "{unavailable: {restart: 9}}", 9),
+    ],
+)  # fmt: skip
+def test_a_restart_has_a_default_bound_only_for_one_primary(tmp_path, target, objectives, limit):
+    file = tmp_path / "mine.yaml"
+    fields = f"kind: restart, topologies: [cluster], fault: {{do: kill, target: {target}}}, objectives: {objectives}"
+    file.write_text(f"{{title: Mine, description: Mine, {fields}}}")
+    criteria = criteria_of(DrillRequest(read(file), tmp_path), Load(), inventory_of("cluster"))
+    assert criteria.objectives.unavailable["restart"] == limit

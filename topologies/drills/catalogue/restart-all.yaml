@@ -3,5 +3,4 @@ description: SIGKILL to every server at the same moment, with the restart polici
 kind: restart
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: kill, target: all}
-objectives: {unavailable: {restart: any}} # no replica is left that could take over
 hold_seconds: 1
