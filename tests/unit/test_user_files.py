@@ -5,11 +5,13 @@ import json
 import pytest
 
 from tests.unit.backup.test_private_ca import CERTIFICATE
+from tests.unit.security.company import issued
 from topologies.commands.drill import read_origin
 from topologies.commands.migrate import LoginFiles, _login
 from topologies.drills.definition import CATALOGUE, find, read
 from topologies.errors import InvalidInput
 from topologies.migration.source import SourceAddress
+from topologies.security.ca_folder import read_ca_folder
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.program_state import read_outputs
@@ -45,6 +47,13 @@ def test_the_login_of_a_migration(saved):
 
 def test_the_authority_of_a_backup_repository(saved):
     assert BackupSettings(ca=str(saved("ca", BUNDLE))).ca.endswith(CERTIFICATE)
+
+
+def test_the_authority_of_a_stack(saved, tmp_path):
+    root = issued("Root")
+    saved("ca.crt", root.pem)
+    saved("ca.key", root.key_pem()).chmod(0o600)
+    assert read_ca_folder(tmp_path, {"node-1": ["127.0.0.1"]}).authority.certificates == root.pem
 
 
 def test_saved_outputs(saved):

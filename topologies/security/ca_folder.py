@@ -21,6 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from topologies.errors import InvalidInput
 from topologies.security.certificate_authority import Authority, has_signed, issue
 from topologies.spec.fields.stack import Spec
+from topologies.user_files import read_pem
 
 CA_FILE, CA_KEY = "ca.crt", "ca.key"
 ALL_NODES = "tls"
@@ -184,7 +185,7 @@ def _handshake_problem(pem: str, ca: str, name: str, file: str) -> list[str]:
 
 def _read(file: Path) -> bytes:
     try:
-        return file.read_bytes()
+        return read_pem(file).encode()
     except OSError as error:
         raise InvalidInput(
             f"tls.ca is {file.parent}, but {file.name} cannot be read there: {error.strerror}; docs/guide/tls.md says what "
