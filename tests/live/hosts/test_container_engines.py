@@ -54,6 +54,12 @@ def test_a_backup_is_restored(stack):
         assert redis.get("key") == b"kept"
 
 
+def test_status_names_kept_files(stack):
+    folder = "/data/kept/20260101T000000Z"
+    assert stack.container("node-1").exec_run(["mkdir", "-p", folder]).exit_code == 0
+    assert folder in json.dumps(json.loads(stack.script("status", "--json").output)["kept_files"])
+
+
 def test_there_is_no_anonymous_volume(client, stack):
     assert [volume.name for volume in client.volumes.list() if stack.name not in volume.name] == []
 
