@@ -140,6 +140,8 @@ def test_more_open_files_than_the_engine_may_give_are_refused_in_preview(stack: 
 
 def test_a_parameter_that_left_the_spec_is_set_back_to_its_default(stack: Stack, access: Access) -> None:
     before = run_ids(access)
+    stack.configure(**{f"parameters.{LIVE}": "7"})
+    stack.up().ok()
     del stack.settings[f"parameters.{LIVE}"]
     stack.configure()
     stack.up().ok().says(f"{LIVE} set live on")
