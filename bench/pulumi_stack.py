@@ -26,7 +26,7 @@ from topologies.throwaway.removal import remove_abandoned, remove_stack
 
 ROOT = Path(__file__).resolve().parent.parent
 PURPOSE = "bench"
-UP = ("up", "--yes", "--skip-preview")
+UP = ("up", "--yes", "--skip-preview", "--suppress-outputs")  # outputs would push an error out of its message
 ONE_STATE_WRITE = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """As for a user's first `up`: the state is written once, at the end."""
 NOT_INHERITED = ("PULUMI_CONFIG_PASSPHRASE_FILE", "ARGS", "MAKEFLAGS")

@@ -72,15 +72,17 @@ class StateGuard:
         self._home.import_state(newest.merged_into(self._home.unlock() if resources_in(exported) else {}))
         return newest
 
-    def save(self) -> None:
+    def save(self, running: Generation | None = None) -> None:
         """Write the state to each host whose copy differs. Call it after every update, even a failed one.
 
-        A failure is only a warning, because the update has happened.
+        A caller inside an update passes its generation as `running`. Pulumi may write the state only after the program has ended,
+        and a copy of the previous state would then look like another branch. A failure is only a warning, because the update has
+        happened.
         """
         self._home.forget()
         try:
             hosts, copies, local = self._look()
-            if local.generation.number and not self._is_older(hosts, copies, local):
+            if local.generation.number and running in (None, local.generation) and not self._is_older(hosts, copies, local):
                 for host in hosts:
                     if not (host.copy and host.copy.content == local.content):
                         host.write(local)

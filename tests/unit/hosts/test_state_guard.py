@@ -73,6 +73,16 @@ def test_after_a_rotation_by_an_earlier_release_no_outdated_copy_is_offered(copy
         guard(state_of(), Host(copy, accepts="second")).catch_up()
 
 
+@pytest.mark.parametrize("is_written_late", [False, True])
+def test_an_update_saves_no_state_but_its_own(is_written_late):
+    state, host = GROWN, Host(GROWN)
+    for nodes in ("abc", "abcd", "abcde"):
+        generation = guard(state, host).require_current(nodes)
+        previous, state = state, state_of(str(generation), nodes=nodes)
+        guard(previous if is_written_late else state, host).save(generation)
+    assert host.copy.generation == (Generation(5, "x") if is_written_late else generation)
+
+
 def test_a_stack_whose_passphrase_is_lost_can_start_again():
     assert guard({}, Host(GROWN), decrypt=lambda _: None).require_current().number == 6
 

@@ -37,7 +37,7 @@ def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClie
     guard = StateGuard(home, stack, owner, engines)
     generation = guard.require_current(change)
     if not pulumi.runtime.is_dry_run():
-        atexit.register(guard.save)
+        atexit.register(guard.save, generation)
     return str(generation)
 
 
