@@ -7,13 +7,13 @@ from bench.comparison import Comparison
 
 TOLERANCE = 1.25
 WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
-    "first pulumi up, next to docker run": {1: 2.84},
-    "first pulumi up, next to a minimal Pulumi program": {1: 1.28},
-    "unchanged make up, next to the unchanged minimal program": {1: 4.57},
-    "status, next to redis-cli --cluster check": {1: 12.8},
+    "first pulumi up, next to docker run": {1: 1.93},
+    "first pulumi up, next to a minimal Pulumi program": {1: 1.04},
+    "unchanged make up, next to the unchanged minimal program": {1: 2.89},
+    "status, next to redis-cli --cluster check": {1: 10.8},
     "a cluster sandbox is ready, next to docker run and redis-cli": {1: 1.10},
     "reset after a crash and its failover": {1: 1.5},
-    "`restore` until writes, next to restic plus loading": {1: 3.73, 10: 1.46},
+    "`restore` until writes, next to restic plus loading": {1: 3.37, 10: 1.46},
     "`backup create`, verified, next to a restore until loaded": {1: 4.76, 10: 4.13},
     "`backup create` until stored, next to BGSAVE and a copy": {1: 0.31, 10: 0.56},
     "p99 of clients during `backup create`, next to the time without": {1: 1.93, 10: 4.30},
@@ -29,7 +29,7 @@ WORST_ROUNDS: Mapping[str, Mapping[float, float]] = {
     # These miss their target, and no ratio is on record.
     **{f"p99 of the source's clients, {kind} values, next to that before": {} for kind in ("small", "large", "mixed")},
 }
-"""The worst of `Comparison.judged` in the runs behind docs/performance.md, by name and `--scale`."""
+"""The worst of `Comparison.judged` in a reference run, by name and `--scale`. Only an improvement changes an entry."""
 
 
 def has_regressed(comparison: Comparison, scale: float) -> bool | None:

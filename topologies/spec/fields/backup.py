@@ -30,9 +30,8 @@ CRON_FIELDS = 5
 
 def _cron(value: str) -> str:
     try:
-        if (
-            len(value.split()) != CRON_FIELDS
-        ):  # cronsim accepts a sixth field for seconds, which could start a backup every second
+        # cronsim accepts a sixth field for seconds, which could start a backup every second.
+        if len(value.split()) != CRON_FIELDS:
             raise CronSimError(f"it has {len(value.split())} fields instead of {CRON_FIELDS}")
         CronSim(value, _ANY_MOMENT)
     except CronSimError as error:
