@@ -23,7 +23,7 @@ from topologies.stack.inventory import Access, parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.may_skip, pytest.mark.separate(seconds=100)]
 
-RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a", "0.3": "9b60d1d9"}
+RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a", "0.3": "9b60d1d9", "0.4": "da0b7378"}
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
@@ -61,7 +61,7 @@ def objects(stack: str) -> dict[str, Any]:
     return {**nodes, **volumes, **networks}
 
 
-@pytest.mark.parametrize(("version", "topology"), cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.3-sentinel")))
+@pytest.mark.parametrize(("version", "topology"), cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel")))
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:
