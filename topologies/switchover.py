@@ -95,7 +95,7 @@ def decide(
     if target is not None and target == old:
         raise UsageError(f"{target.name} is the primary of shard {shard} already")
     if old is None and not takeover:
-        raise CheckFailed(f"shard {shard} has no primary that answers; to promote a replica all the same, add --takeover")
+        raise CheckFailed(f"shard {shard} has no primary that answers; to promote a replica all the same, add --accept-loss")
     candidates = [node for node in members if node != old and _fit(observation.of(node.name), old, takeover)]
     if target is not None:
         if target not in candidates:
@@ -135,7 +135,7 @@ def _unfit(state: NodeState, old: NodeEntry | None) -> str:
         return "it is not a replica"
     if old is not None and link.primary_address != old.address:
         return f"it follows {link.primary_address}, not {old.name}"
-    return "" if link.link_up else "its link to the primary is down, so it lacks writes; --takeover gives them up"
+    return "" if link.link_up else "its link to the primary is down, so it lacks writes; --accept-loss gives them up"
 
 
 def switchover(

@@ -5,12 +5,15 @@ error that the user can solve gives one message without a traceback, and an exit
 """
 
 import gc
+import json
 import logging
 import os
 import signal
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from types import FrameType
 from typing import Annotated, Any, NoReturn
@@ -21,8 +24,10 @@ from topologies.commands._log import add_verbose_option, log_file, masked, set_v
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
+from topologies.commands._vocabulary import hide_former_spellings
 from topologies.errors import ExitCode, ToolkitError
 from topologies.hosts.docker_context import use_docker_context
+from topologies.next_steps import advice_in
 from topologies.paths import state_folder
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject
@@ -32,6 +37,8 @@ from topologies.stack.stack import Stack
 
 DEBUG = "REDIS_TOPOLOGIES_DEBUG"
 """Environment variable: 1 shows the traceback of every error."""
+JSON_ERRORS = "REDIS_TOPOLOGIES_JSON_ERRORS"
+"""Environment variable: 1 ends every error with a line of JSON, as --json does."""
 HELP_OPTIONS = {"help_option_names": ["-h", "--help"]}
 
 log = logging.getLogger(__name__)
@@ -79,6 +86,8 @@ def _project_options(
 
 
 PROJECT_OPTIONS = ("project", "pulumi_stack", "outputs")
+_locating_options: list[str] = []
+"""Those of them that the running command was given, with their values."""
 
 
 def _add_project_options(command: Any) -> None:
@@ -101,6 +110,12 @@ def _add_project_options(command: Any) -> None:
 def _remember(context: Any, option: Any, value: str | None) -> None:
     if value is not None:
         context.meta[option.name] = value
+        _locating_options.extend((option.opts[0], value))
+
+
+def advice_as_json(texts: Iterable[str]) -> list[dict[str, Any]]:
+    """The commands that messages advise, for the stack that this command works on."""
+    return [asdict(step) for step in advice_in(texts, _locating_options)]
 
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
@@ -127,15 +142,17 @@ def _interrupt(number: int, _frame: FrameType | None) -> None:
 def exit_code(command: Callable[..., Any] | typer.Typer, arguments: Sequence[str], name: str = "script") -> int:
     """Run a command; returns its exit code, and prints one message to stderr after an error."""
     set_verbose(False)
+    _locating_options.clear()
+    report = partial(_report, as_json="--json" in arguments or bool(os.environ.get(JSON_ERRORS)))
     try:
         ended = _invoke(_app(command), arguments, name)
         sys.stdout.flush()
     except ToolkitError as error:
         log.error("%s: %s", type(error).__name__, error)
-        return _report(str(error), error.exit_code)
+        return report(str(error), error.exit_code)
     except typer.TyperException as error:
         message = error.format_message().rstrip(".")
-        return _report(message if message.startswith("Usage:") else f"{message}; see {name} --help", ExitCode.USAGE)
+        return report(message if message.startswith("Usage:") else f"{message}; see {name} --help", ExitCode.USAGE)
     except (BrokenPipeError, SystemExit) as error:
         if isinstance(error, SystemExit) and not isinstance(error.__context__, BrokenPipeError):
             raise
@@ -143,11 +160,11 @@ def exit_code(command: Callable[..., Any] | typer.Typer, arguments: Sequence[str
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return ExitCode.INTERRUPTED
     except (KeyboardInterrupt, typer.Abort):
-        return _report("interrupted", ExitCode.INTERRUPTED)
+        return report("interrupted", ExitCode.INTERRUPTED)
     except Exception as error:
         log.exception("unexpected error")
         where = f"The traceback is in {file}" if (file := log_file()) else f"Run it again with {DEBUG}=1 to see where."
-        return _report(f"{name} failed: {type(error).__name__}: {masked(str(error))}\n{where}", ExitCode.BROKEN)
+        return report(f"{name} failed: {type(error).__name__}: {masked(str(error))}\n{where}", ExitCode.BROKEN)
     return ended
 
 
@@ -163,6 +180,7 @@ def as_command(command: Callable[..., Any] | typer.Typer) -> Any:
     found = typer.main.get_command(_app(command))
     _add_project_options(found)
     add_verbose_option(found)
+    hide_former_spellings(found)
     for inner in getattr(found, "commands", {}).values():  # typer would cut the first sentence off at the end of the line
         inner.short_help = inner.get_short_help_str(limit=sys.maxsize)
     return found
@@ -183,8 +201,10 @@ def _invoke(app: typer.Typer, arguments: Sequence[str], name: str) -> int:
     return int(ended) if isinstance(ended, int) else ExitCode.OK
 
 
-def _report(message: str, code: ExitCode) -> int:
+def _report(message: str, code: ExitCode, as_json: bool) -> int:
     if os.environ.get(DEBUG):
         traceback.print_exc()
     make_console(stderr=True).print(message, style="red" if code != ExitCode.INTERRUPTED else None)
+    if as_json:
+        print(json.dumps({"error": message, "exit_code": int(code), "advice": advice_as_json([message])}), file=sys.stderr)
     return code

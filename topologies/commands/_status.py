@@ -12,7 +12,7 @@ from rich.console import Group
 from rich.live import Live
 from rich.text import Text
 
-from topologies.commands._command import make_console, print_json
+from topologies.commands._command import advice_as_json, make_console, print_json
 from topologies.commands._fitting_table import FittingTable
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
@@ -110,6 +110,7 @@ def data(observation: Observation, inventory: Inventory, judged: StackVerdict, h
         "problems": [
             {"kind": one.kind, "nodes": one.nodes, "text": one.text, "remedy": _advice(one, inventory)} for one in judged.problems
         ],
+        "advice": advice_as_json(_advice(problem, inventory) for problem in judged.problems),
         "warnings": list(judged.warnings),
         "hints": list(hints),
         "nodes": [asdict(row) for row in summarize_nodes(observation, inventory)],

@@ -62,7 +62,7 @@ def restore(
     stack: StackOption,
     at: Annotated[str, typer.Option(metavar="TIME", help="The second, to its end: Unix seconds or ISO 8601.")],
     to: Annotated[str | None, typer.Option(metavar="STACK", help="The stack that gets the data; default: the same one.")] = None,
-    replace: Annotated[bool, typer.Option("--replace", help="Give up what the target holds now.")] = False,
+    replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the target holds now.")] = False,
     as_json: JsonOption = False,
     owner: Annotated[
         str | None, typer.Option("--owner", metavar="ID", help="Whose archive to read; `ranges` shows the owner ids.")

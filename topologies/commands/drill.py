@@ -55,7 +55,8 @@ AcksOption = Annotated[
     typer.Option(min=0, max=8, help="Replicas that must confirm; default: all with --mode wait, none with waitaof."),
 ]
 FromOption = Annotated[
-    Literal["network", "host"], typer.Option("--from", help="Clients in the stack's network, or through published ports.")
+    Literal["network", "host"],
+    typer.Option("--clients-on", "--from", help="Clients in the stack's network, or through published ports."),
 ]
 WorkloadOption = Annotated[
     str | None,

@@ -50,8 +50,8 @@ GROUPS = {
     },
     "Operate": {
         "switchover": Listed("Make a replica the primary.", ("--stack cluster --shard 2",)),
-        "promote": Listed("Move the writes to a standby at a second site.", ("--stack shop-dr", "--stack shop-dr --force")),
-        "reshard": Listed("Move slots between shards.", ("--stack cluster --plan", "--stack cluster")),
+        "promote": Listed("Move the writes to a standby at a second site.", ("--stack shop-dr", "--stack shop-dr --accept-loss")),
+        "reshard": Listed("Move slots between shards.", ("--stack cluster --dry-run", "--stack cluster")),
         "rotate": Listed("Replace passwords and certificates without downtime.", ("passwords --stack cluster --grace 1h",)),
         "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
         "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
@@ -59,17 +59,22 @@ GROUPS = {
     },
     "Back up and move data": {
         "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
-        "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --from latest --replace",)),
+        "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --backup latest --accept-loss",)),
         "archive": Listed(
             "Show and restore points in time.",
-            ("ranges --stack cluster", "restore --stack cluster --at 2026-05-04T12:00:00Z --replace"),
+            ("ranges --stack cluster", "restore --stack cluster --at 2026-05-04T12:00:00Z --accept-loss"),
         ),
         "migrate": Listed(
             "Move in from a running Redis without downtime.",
-            ("plan --from redis://10.0.0.5:6379 --to shop", "run --from redis://10.0.0.5:6379 --to shop", "cut-over --to shop"),
+            (
+                "plan --from redis://10.0.0.5:6379 --stack shop",
+                "run --from redis://10.0.0.5:6379 --stack shop",
+                "cut-over --stack shop",
+            ),
         ),
         "replay": Listed(
-            "Load RDB or append-only files into a stack.", ("--stack single dump.rdb", "--stack single --replace /var/lib/redis")
+            "Load RDB or append-only files into a stack.",
+            ("--stack single dump.rdb", "--stack single --accept-loss /var/lib/redis"),
         ),
         "digest": Listed("Compute a fingerprint of all data.", ("--stack cluster",)),
     },

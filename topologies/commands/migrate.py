@@ -67,7 +67,7 @@ FromOption = Annotated[
         help="A server of the source: redis://USER@HOST:PORT, or rediss:// for TLS; or a stack: stack:NAME.",
     ),
 ]
-ToOption = Annotated[Stack, stack_option("--to", "--stack", help_text="The stack that gets the data.")]
+ToOption = Annotated[Stack, stack_option("--stack", "--to", help_text="The stack that gets the data.")]
 PasswordOption = Annotated[
     Path | None,
     typer.Option("--password-file", metavar="FILE", help=f"The password of the source; default: {PASSWORD}, or a prompt."),
@@ -106,7 +106,7 @@ def plan(
     source: FromOption,
     stack: Annotated[
         str | None,
-        typer.Option("--to", "--stack", metavar="STACK", help="The stack that will get the data.", callback=lambda value: value),
+        typer.Option("--stack", "--to", metavar="STACK", help="The stack that will get the data.", callback=lambda value: value),
     ] = None,
     topology: Annotated[str | None, typer.Option(help="Another topology than that of the source, for example cluster.")] = None,
     password_file: PasswordOption = None,
@@ -116,7 +116,7 @@ def plan(
 ) -> None:
     """Inspect the source, and write a spec for the stack or check its existing one.
 
-    A new spec is written to STACK.yaml (in a checkout, under configs/); without --to, it is printed. Exits with 10 when `run`
+    A new spec is written to STACK.yaml (in a checkout, under configs/); without --stack, it is printed. Exits with 10 when `run`
     would refuse the source.
     """
     if topology not in (None, *get_args(TopologyName)):
@@ -146,7 +146,7 @@ def plan(
     if stack:
         console.print(
             f"next: `redis-topologies up --stack {stack}`, then "
-            f"`redis-topologies migrate run --from {source} --to {stack}{files.options}`"
+            f"`redis-topologies migrate run --from {source} --stack {stack}{files.options}`"
         )
 
 
@@ -187,7 +187,7 @@ def run(
     stack: ToOption,
     password_file: PasswordOption = None,
     authority: AuthorityOption = None,
-    replace_data: Annotated[bool, typer.Option("--replace", help="Give up what the stack holds now.")] = False,
+    replace_data: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the stack holds now.")] = False,
     again: Annotated[bool, typer.Option("--again", help="Copy everything again instead of resuming.")] = False,
     as_json: JsonOption = False,
     certificate: CertificateOption = None,
@@ -207,7 +207,7 @@ def run(
     make_console().print(
         f"stack {stack} holds what {found.primaries[0]} holds: {compared.keys:,} keys compared, after {seconds:.1f} s; "
         f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
-        f"when your applications can reach the stack: `redis-topologies migrate cut-over --to {stack}`"
+        f"when your applications can reach the stack: `redis-topologies migrate cut-over --stack {stack}`"
     )
 
 
@@ -230,7 +230,7 @@ def cut_over_command(
 def back_command(
     stack: ToOption,
     discard: Annotated[
-        bool, typer.Option("--replace", help="Give up what others wrote to the source since the cut-over.")
+        bool, typer.Option("--accept-loss", "--replace", help="Give up what others wrote to the source since the cut-over.")
     ] = False,
     as_json: JsonOption = False,
 ) -> None:

@@ -1,4 +1,4 @@
-"""Moves the writes to a standby at a second site, planned and without loss; --force when the other site is lost."""
+"""Moves the writes to a standby at a second site, planned and without loss; --accept-loss when the other site is lost."""
 
 from datetime import UTC, datetime
 from typing import Annotated
@@ -15,13 +15,14 @@ from topologies.standby.promotion import promote, promote_by_force
 def main(
     stack: StackOption,
     force: Annotated[
-        bool, typer.Option("--force", help="Promote without the other site; writes that the standby lacks are lost.")
+        bool,
+        typer.Option("--accept-loss", "--force", help="Promote without the other site; writes that the standby lacks are lost."),
     ] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
     """Let a standby take the writes, and make the other site its standby.
 
-    Run it again to finish an interrupted promotion, and when the old site is back after --force.
+    Run it again to finish an interrupted promotion, and when the old site is back after --accept-loss.
     """
     report = make_console(stderr=True).print
     with stack.locks.hold(SWITCHOVER):

@@ -1,6 +1,6 @@
 """Copies the data files of any Redis into a running stack of any shape, key by key.
 
-usage: redis-topologies replay --stack S FILE... [--replace] [--json]
+usage: redis-topologies replay --stack S FILE... [--accept-loss] [--json]
 
 FILE is an RDB file, an append-only file, an appendonlydir or a server's data folder; files may be compressed with gzip.
 """
@@ -40,7 +40,7 @@ def main(
             metavar="FILE", help="For each shard of the source an RDB or append-only file (also gzip), or a folder of them."
         ),
     ],
-    replace: Annotated[bool, typer.Option("--replace", help="Give up what the stack holds now.")] = False,
+    replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the stack holds now.")] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Load the files into scratch servers, copy every key to the shard where it belongs, and compare digests."""

@@ -1,6 +1,6 @@
 """Moves slots between the shards of a running cluster, online: shows the plan first, then progress.
 
-usage: redis-topologies reshard --stack NAME [--plan] [--weights NODE=WEIGHT,…] [--by slots|keys|bytes] [--json]
+usage: redis-topologies reshard --stack NAME [--dry-run] [--weights NODE=WEIGHT,…] [--by slots|keys|bytes] [--json]
        redis-topologies reshard resume --stack NAME          continues an interrupted move
        redis-topologies reshard abort --stack NAME [--back]  stops a move; with --back slots return to where they were
 """
@@ -53,7 +53,7 @@ def limits(stall_ms: float, rate_mb: float | None) -> Limits:
 def main(
     context: typer.Context,
     stack: NameOption = None,
-    plan: Annotated[bool, typer.Option("--plan", help="Show the plan and change nothing.")] = False,
+    plan: Annotated[bool, typer.Option("--dry-run", "--plan", help="Show the plan and change nothing.")] = False,
     weights: Annotated[
         str,
         typer.Option(metavar="NODE=WEIGHT,…", help="Shares by node or by number of a shard; 1 if not named, 0 gives all away."),

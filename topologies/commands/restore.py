@@ -1,15 +1,9 @@
 """Restores a backup into a running stack, which is closed to applications until its data is verified.
 
-usage: redis-topologies restore --stack NAME [--from ID|latest] [--to NAME] [--replace | --rebuild] [--shard N] [--json]
-                                [--compare-digest | --open-early]
-       redis-topologies restore --stack NAME --at TIME [--to NAME] [--replace] [--json]    a second of the archive (archive.py)
-       redis-topologies restore --stack NAME --to NEW --shards N [--from ID|latest]        a new cluster of N shards with that
-       data
-
---stack names the stack whose backups are used, --to the stack that gets the data (default: the same). That must be empty, unless
---replace is given. With --shards it must have so many shards; a stack that does not exist is created with them. --rebuild first
-creates nodes that are gone with their volumes. After an interruption, the same command goes on; --abandon opens the stack
-instead, with the data that it holds now.
+--stack names the stack whose backups are used, and --to the stack that gets the data (default: the same). The target must be
+empty, unless --accept-loss is given. With --shards it must have so many shards; a stack that does not exist is created with them.
+--rebuild first creates nodes that are gone with their volumes. After an interruption, the same command continues; --abandon
+opens the stack instead, with the data that it holds.
 """
 
 import time
@@ -46,12 +40,12 @@ from topologies.stack.stack import Stack
 
 def main(
     stack: StackOption,
-    backup: Annotated[str, typer.Option("--from", metavar="ID|latest", help="Which backup.")] = LATEST,
+    backup: Annotated[str, typer.Option("--backup", "--from", metavar="ID|latest", help="Which backup.")] = LATEST,
     at: Annotated[
         str | None, typer.Option("--at", metavar="TIME", help="The end of this second, from the archive instead of a backup.")
     ] = None,
     to: Annotated[str | None, typer.Option("--to", metavar="NAME", help="The stack that gets the data.")] = None,
-    replace: Annotated[bool, typer.Option("--replace", help="Give up the data that the target holds.")] = False,
+    replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up the data that the target holds.")] = False,
     rebuild_first: Annotated[
         bool, typer.Option("--rebuild", help="First recreate nodes that were lost with their data (pulumi up --refresh).")
     ] = False,
@@ -74,8 +68,9 @@ def main(
 ) -> None:
     """Bring the data of a backup into a running stack: by files where its shape is the same, else key by key."""
     given = {
-        "--from": backup != LATEST, "--at": at, "--to": to, "--replace": replace, "--rebuild": rebuild_first, "--shard": shard,
-        "--shards": shards, "--open-early": open_early, "--compare-digest": compare_digest, "--abandon": give_up,
+        "--backup": backup != LATEST, "--at": at, "--to": to, "--accept-loss": replace, "--rebuild": rebuild_first,
+        "--shard": shard, "--shards": shards, "--open-early": open_early, "--compare-digest": compare_digest,
+        "--abandon": give_up,
     }  # fmt: skip
     _refuse_combinations({option for option, value in given.items() if value})
     is_made = shards is not None and to is not None and at is None and is_new(stack.project, to)
@@ -88,7 +83,7 @@ def main(
             require_shards(receiver.access().inventory, shards)
         restore_moment(stack, at, to, replace, as_json)
     elif is_made and shards is not None and isinstance(receiver, SpecStack):
-        if unfit := [option for option in ("--replace", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
+        if unfit := [option for option in ("--accept-loss", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
             raise UsageError(f"stack {to} is made by --shards; leave {', '.join(unfit)} out")
         _restore_into_new(backups_of(stack), backup, shards, receiver, as_json)
     else:
@@ -109,9 +104,9 @@ def main(
 
 GOES_WITH: dict[str, set[str]] = {
     "--abandon": set(),
-    "--at": {"--to", "--replace", "--shards"},
-    "--shard": {"--from", "--to", "--replace", "--rebuild", "--open-early", "--compare-digest"},
-    "--compare-digest": {"--from", "--to", "--replace", "--rebuild", "--shard", "--shards"},
+    "--at": {"--to", "--accept-loss", "--shards"},
+    "--shard": {"--backup", "--to", "--accept-loss", "--rebuild", "--open-early", "--compare-digest"},
+    "--compare-digest": {"--backup", "--to", "--accept-loss", "--rebuild", "--shard", "--shards"},
 }
 """The only options that each of these can be combined with."""
 

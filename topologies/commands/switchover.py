@@ -1,4 +1,4 @@
-"""Makes a replica the primary of its shard, planned and without loss; --takeover when the primary is gone."""
+"""Makes a replica the primary of its shard, planned and without loss; --accept-loss when the primary is gone."""
 
 from collections.abc import Callable
 from typing import Annotated
@@ -23,7 +23,10 @@ def main(
     shard: Annotated[int | None, typer.Option(help="The shard, counted from 1; default: the shard of --to, else 1.")] = None,
     to: Annotated[str | None, typer.Option(metavar="NODE", help="The replica to promote; default: the most advanced.")] = None,
     takeover: Annotated[
-        bool, typer.Option("--takeover", help="Promote without the old primary; writes that the replica lacks are lost.")
+        bool,
+        typer.Option(
+            "--accept-loss", "--takeover", help="Promote without the old primary; writes that the replica lacks are lost."
+        ),
     ] = False,
     as_json: JsonOption = False,
 ) -> int:

@@ -97,7 +97,7 @@ def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) ->
             f"{node.name} follows {followed.name}: start that one again, and the two settle it",
             f"if {followed.name} is lost for good, go on with what {node.name} holds: "
             f"`redis-topologies switchover --stack {stack} "
-            f"--to {node.name} --takeover`",
+            f"--to {node.name} --accept-loss`",
             f"to go on with what {back.name} holds: `redis-topologies cli --stack {stack} --node {node.name}`, "
             f"there REPLICAOF {entry.address} "
             f"{entry.port} and CONFIG REWRITE",

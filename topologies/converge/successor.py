@@ -21,6 +21,6 @@ def choose_successor(candidates: Sequence[NodeState], inventory: Inventory) -> N
     raise CheckFailed(
         f"stack {inventory.stack} lacks a primary, and nobody was promoted: {copies} may be outdated, because none has been in "
         f"sync since its start. Bring back the primary's volume, or see their ages with `redis-topologies status --stack "
-        f"{inventory.stack}` and promote one: `redis-topologies switchover --stack {inventory.stack} --takeover --to "
+        f"{inventory.stack}` and promote one: `redis-topologies switchover --stack {inventory.stack} --accept-loss --to "
         f"{best.name}`. With change.accept_loss, `up` promotes {best.name}"
     )

@@ -127,7 +127,7 @@ class RepetitionRun:
             self.notes.append(f"{left} keys of the drill could not be removed from {self.access.inventory.stack}")
 
     def _take_over(self) -> None:
-        """Promote a replica by hand, as `redis-topologies switchover --takeover` does; then writes must be back."""
+        """Promote a replica by hand, as `redis-topologies switchover --accept-loss` does; then writes must be back."""
         for shard in self.fault.shards:
             began = self.load.clock.now()
             switched = switchover(self.access, shard=shard, takeover=True)

@@ -148,7 +148,8 @@ class DrillRunner:
         misfit = self._drill.misfit(inventory) or why_unsupported(workloads, inventory)
         if workloads and self._drill.fault.clients_inside and not self._request.in_network:
             misfit = (
-                f"{self._drill.name} cuts off some instances, so workloads must run in the stack's network: leave out --from host"
+                f"{self._drill.name} cuts off some instances, so workloads must run in the stack's network: "
+                "leave out --clients-on host"
             )
         if misfit:
             raise InvalidInput(misfit)

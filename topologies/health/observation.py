@@ -239,7 +239,7 @@ def closed_reason(observation: Observation) -> str:
         return (
             f"{names} of stack {observation.stack} {are} closed to applications, because the {backups.replace('-', ' ', 2)} has "
             "not ended; go on with `redis-topologies migrate`, "
-            f"or give it up with `redis-topologies migrate abandon --to {observation.stack}`"
+            f"or give it up with `redis-topologies migrate abandon --stack {observation.stack}`"
         )
     return (
         f"{names} of stack {observation.stack} {are} closed to applications, because the restore of {backups} has not ended; run "

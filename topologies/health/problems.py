@@ -3,20 +3,21 @@
 `examination.py` adds drift from the spec. Cluster repair uses the more detailed `cluster_problems.diagnose`.
 """
 
+import math
 from collections.abc import Iterator
 
+from topologies.byte_sizes import MIB
 from topologies.health.certificates import certificate_problems
 from topologies.health.cluster_problems import cluster_problems
 from topologies.health.functions import library_differences
 from topologies.health.hosts import silent_hosts
 from topologies.health.observation import NodeState, Observation, closed_reason
-from topologies.health.problem_types import PlainProblem, Problem, StackState
+from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
 from topologies.health.replication_problems import replication_problems, sentinel_problems
 from topologies.health.standby_problems import link_problems, role_problems
 from topologies.servers.closed_for_restore import is_for_migration
 from topologies.stack.inventory import Inventory
 
-MORE_MEMORY = "delete keys, or raise memory.maxmemory"
 WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)
 
 
@@ -29,12 +30,14 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
     elif closed:
         name = next(iter(observation.closed_nodes)).closed_for
         remedy = (
-            "redis-topologies migrate run --to {stack}" if is_for_migration(name) else "redis-topologies restore --stack {stack}"
+            "redis-topologies migrate run --stack {stack}"
+            if is_for_migration(name)
+            else "redis-topologies restore --stack {stack}"
         )
         found.append(PlainProblem("closed", closed, closed_reason(observation), StackState.DOWN, remedy))
     found += shape_problems(observation, inventory)
     found += (
-        PlainProblem("full", (node.name,), f"{node.name} refuses writes, because its memory is full", remedy=MORE_MEMORY)
+        _full_memory(node.name, max(node.info.used_memory_bytes, node.info.maxmemory_bytes))
         for node in observation.nodes
         if node.is_primary and node.info and node.info.is_full
     )
@@ -62,6 +65,11 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
     if inventory.sentinels and not observation.is_standby:
         found += sentinel_problems(observation, inventory)
     return tuple(sorted(found, key=lambda problem: WORST_FIRST.index(problem.state)))
+
+
+def _full_memory(name: str, used_bytes: int) -> Problem:
+    remedy = f"delete keys, or give the nodes twice the memory: {UP} --set memory.maxmemory={math.ceil(2 * used_bytes / MIB)}mb"
+    return PlainProblem("full", (name,), f"{name} refuses writes, because its memory is full", remedy=remedy)
 
 
 def _node_problems(node: NodeState) -> Iterator[Problem]:

@@ -7,7 +7,7 @@ from topologies.health.problem_types import UP, PlainProblem, Problem, StackStat
 from topologies.health.shards import live_shards
 from topologies.stack.inventory import Inventory
 
-SWITCHOVER = "redis-topologies switchover --stack {stack} --takeover"
+SWITCHOVER = "redis-topologies switchover --stack {stack} --accept-loss"
 
 
 def replication_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:

@@ -7,7 +7,7 @@ from topologies.health.problem_types import UP, PlainProblem, Problem
 
 STANDBY_LINK = "standby_link"
 """A kind of problem; part of the `--json` output."""
-REMEDY = f"check the network, then {UP}; if the other site is lost: redis-topologies promote --stack {{stack}} --force"
+REMEDY = f"check the network, then {UP}; if the other site is lost: redis-topologies promote --stack {{stack}} --accept-loss"
 
 
 def role_problems(observation: Observation) -> Iterator[Problem]:

@@ -86,7 +86,7 @@ def copy_source(
 @contextmanager
 def resumed(record: Record, access: Access, say: Report, report: Watch) -> Iterator[Flows]:
     """Resume the flows that `copy_source` has synced. Raises CheckFailed if that is not possible."""
-    again = f"copy everything again with `redis-topologies migrate run --to {access.inventory.stack}`"
+    again = f"copy everything again with `redis-topologies migrate run --stack {access.inventory.stack}`"
     flows = _left(record.source, access, say, report)
     if flows is None:
         raise CheckFailed(f"what an earlier run has copied is not complete any more: {again}")
@@ -138,15 +138,17 @@ def _require_other_servers(source: Source, access: Access, shards: TargetShards)
     for server in source.primaries:
         with SourceConnection(server, source.login) as connection:
             if connection.info("server").get("run_id", "") in own:
-                raise UsageError(f"{server} is a server of stack {access.inventory.stack} itself; name another stack with --to")
+                raise UsageError(
+                    f"{server} is a server of stack {access.inventory.stack} itself; name another stack with --stack"
+                )
 
 
 def has_taken_over(record: Record, stack: str) -> str:
     return (
         f"stack {stack} has taken over from {record.source.primaries[0]} already: "
-        "end that with `redis-topologies migrate confirm --to "
-        f"{stack}`, or return with `redis-topologies migrate back --to {stack}`. If the stack has lost its data since then, "
-        f"`redis-topologies migrate abandon --to {stack}` lets applications write to the source again"
+        "end that with `redis-topologies migrate confirm --stack "
+        f"{stack}`, or return with `redis-topologies migrate back --stack {stack}`. If the stack has lost its data since then, "
+        f"`redis-topologies migrate abandon --stack {stack}` lets applications write to the source again"
     )
 
 

@@ -158,8 +158,8 @@ def go_back(access: Access, discard: bool, say: Report, report: Watch) -> Switch
                 if not discard and (risk := find_return_risk(access, source, old)):
                     raise HoldsData(
                         f"{risk}: what only {source.primaries[0]} holds would be lost. Nothing was changed; "
-                        "`redis-topologies migrate "
-                        f"abandon --to {stack}` ends the migration and leaves both as they are, --replace gives that data up"
+                        f"`redis-topologies migrate abandon --stack {stack}` ends the migration and leaves both as they are; "
+                        f"`redis-topologies migrate back --stack {stack} --accept-loss` gives that data up"
                     )
                 present = stack_as_source(access)
                 require_same_time(source, present)
@@ -180,7 +180,9 @@ def confirm(access: Access) -> None:
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state != "moved":
-            raise CheckFailed(f"stack {stack} has not taken over yet; `redis-topologies migrate cut-over --to {stack}` does that")
+            raise CheckFailed(
+                f"stack {stack} has not taken over yet; `redis-topologies migrate cut-over --stack {stack}` does that"
+            )
         open_stack(access, record)
         forget_everything(stack)
 
@@ -280,7 +282,7 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
     remove_relays(stack, FROM_STACK)  # nothing was changed, so nothing was interrupted either
     raise HoldsData(
         f"{surplus:,} of {total:,} keys are at {record.source.primaries[0]}, but not in stack {stack}. They were kept. If "
-        "applications have deleted them, --replace deletes them there, too. If the stack has lost them, give it up instead: "
+        "applications have deleted them, --accept-loss deletes them there, too. If the stack has lost them, give it up instead: "
         f"`redis-topologies down --stack {stack} --data delete` lets applications write to the source again"
     )
 

@@ -68,7 +68,7 @@ def _with_present_login(source: Source) -> Source:
 def refuse_during_return(record: Record | None, stack: str) -> None:
     """Raises CheckFailed when a return was killed at its very end, when the source could be open already."""
     if record and record.state == "returned":
-        raise CheckFailed(f"a return was interrupted: end it first with `redis-topologies migrate back --to {stack}`")
+        raise CheckFailed(f"a return was interrupted: end it first with `redis-topologies migrate back --stack {stack}`")
 
 
 def write_record(stack: str, record: Record) -> None:

@@ -59,8 +59,8 @@ def require_complete_source(stack: str) -> None:
     if record and record.state == "moved" and returns:
         raise UsageError(
             f"a return to {record.source.primaries[0]} was interrupted, so only stack {stack} has all data: end it with "
-            f"`redis-topologies migrate back --to {stack}`, or give the source up with "
-            f"`redis-topologies migrate confirm --to {stack}`. "
+            f"`redis-topologies migrate back --stack {stack}`, or give the source up with "
+            f"`redis-topologies migrate confirm --stack {stack}`. "
             "Nothing was changed"
         )
 

@@ -103,7 +103,7 @@ survivor_in_shard() {
 why_not_start() {
     ran=$1
     has_lost_its_log && ran=0 # the others have their logs, so they hold data however short they have run
-    survivor=$(survivor_in_shard "$ran") && echo "$survivor still holds data: promote it (redis-topologies switchover --takeover)" && return
+    survivor=$(survivor_in_shard "$ran") && echo "$survivor still holds data: promote it (redis-topologies switchover --accept-loss)" && return
     has_lost_its_log && ls "$DATA"/appendonlydir/*.aof >/dev/null 2>&1 &&
         echo "the manifest of the append-only file is gone, and a server would write over the rest: put it back, or restore a backup"
 }

@@ -63,7 +63,7 @@ class _Side:
             if not node.reachable or node.loading:
                 raise Unreachable(
                     f"a planned promotion needs every node, but in stack {self.name} {node.problem or f'{node.name} is loading'}"
-                    f". Nothing was changed; if a site is lost, run `redis-topologies promote --stack {promoted} --force`"
+                    f". Nothing was changed; if a site is lost, run `redis-topologies promote --stack {promoted} --accept-loss`"
                 )
         self.before.require_open("a promotion")
 
@@ -109,7 +109,7 @@ def _drain(source: Source, successor: Link, stack: str) -> float:
     try:
         primary, *rivals = source.primaries(needs_all_nodes=True)
     except Unreachable as error:
-        raise Unreachable(f"{error}. If the site is lost, run `redis-topologies promote --stack {stack} --force`") from None
+        raise Unreachable(f"{error}. If the site is lost, run `redis-topologies promote --stack {stack} --accept-loss`") from None
     unchanged = f"{source.name} still takes the writes; see `redis-topologies status --stack {stack}`"
     if rivals:
         raise CheckFailed(f"the source has several primaries. {unchanged}")
@@ -164,7 +164,7 @@ def _records(side: _Side) -> dict[str, Record]:
 
 
 def _other_site(access: Access, records: dict[str, Record]) -> Site:
-    force = f"`redis-topologies promote --stack {access.inventory.stack} --force`"
+    force = f"`redis-topologies promote --stack {access.inventory.stack} --accept-loss`"
     try:
         other = other_site(access, records)
     except ToolkitError as error:
@@ -238,7 +238,9 @@ def _swap(new: _Side, old: _Side, primary: str) -> float | None:
     for name in old.nodes:  # only these offsets are final: a pause can expire
         if name == old.primary or not old.primary:
             remedy = f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`"
-            _catch_up(successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, f"{remedy}, if need be with --force")
+            _catch_up(
+                successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, f"{remedy}, if need be with --accept-loss"
+            )
     _take_writes(new, primary)
     return began and time.monotonic() - began
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from topologies.health.observation import NodeState, Observation
 
 ACCEPT = (
-    "to go on with the standby's data: redis-topologies promote --stack {stack} --force; "
+    "to go on with the standby's data: redis-topologies promote --stack {stack} --accept-loss; "
     "to give it up: redis-topologies up --stack {stack} --set change.accept_loss=true"
 )
 REFUSALS = {

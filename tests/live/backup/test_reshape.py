@@ -43,7 +43,7 @@ def test_a_cluster_becomes_a_standalone_server(tmp_path_factory: pytest.TempPath
             mine = fill(access, "mine", 10)
             with pytest.raises(FilesDoNotFit):
                 restore_by_files(backups, access, manifest, replace=True)
-            with pytest.raises(UsageError, match="--replace gives them up"):
+            with pytest.raises(UsageError, match="--accept-loss gives them up"):
                 restore_by_copy(backups, access, manifest, False, said.append)
             assert lost(access, mine) == []
             restore_by_copy(backups, access, manifest, True, said.append)

@@ -114,7 +114,7 @@ def test_a_cluster_promotes_a_stale_replica_only_for_a_person(create) -> None:
 
     outages.edit_volume(primary, "/data", "rm -r ./*")
     outages.start(primary)
-    with pytest.raises(CheckFailed, match=f"--takeover --to {stale}"):
+    with pytest.raises(CheckFailed, match=f"--accept-loss --to {stale}"):
         converge(outages.access)
     outages.stack.script("switchover", "--takeover", "--to", stale).ok().says("last written at")
     converge(outages.access)

@@ -100,7 +100,7 @@ def test_empty_backups_displace_no_good_one_and_do_not_pile_up(machine):
     assert job.kept() == [good, empty]
     assert f"backup accept {empty}" in job.problems()
     assert not next(check for check in maintenance.check(job, Check(read_data=False)) if check.name == "newest").ok
-    with pytest.raises(InvalidInput, match=f"3 keys, down from 1,000.*--from {good}"):
+    with pytest.raises(InvalidInput, match=f"3 keys, down from 1,000.*--backup {good}"):
         job.find("latest")
     assert job.found(empty, to_restore=True).keys == 3
 
@@ -108,7 +108,7 @@ def test_empty_backups_displace_no_good_one_and_do_not_pile_up(machine):
 def test_a_new_machine_is_compared_with_the_one_that_it_replaces(machine):
     good, new = machine("lost").back_up(1000), machine("new")
     new.back_up(0)
-    with pytest.raises(InvalidInput, match=f"--from {good}"):
+    with pytest.raises(InvalidInput, match=f"--backup {good}"):
         new.find("latest")
     restored = new.back_up(1000)
     assert (new.find("latest").id, new.kept(), new.problems()) == (restored, [restored], "")
@@ -134,7 +134,7 @@ def test_empty_backups_of_an_earlier_release_are_suspect_too(machine):
     good, *_ = map(job.back_up, (1000, 0, 0))
     for tags in job.disk.tags.values():
         tags.pop("suspect", None)
-    with pytest.raises(InvalidInput, match=f"--from {good}"):
+    with pytest.raises(InvalidInput, match=f"--backup {good}"):
         job.find("latest")
     empty = job.back_up(0)
     assert job.kept() == [good, empty]

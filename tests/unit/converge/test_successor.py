@@ -28,7 +28,7 @@ def test_a_replica_that_was_in_sync_wins_over_a_higher_offset() -> None:
 def test_a_stale_replica_is_left_to_a_person(topology: str) -> None:
     inventory = inventory_of(topology)
     states = watched(inventory) | {"node-1": blank("node-1"), "node-2": blank("node-2"), "node-3": STALE}
-    with pytest.raises(CheckFailed, match="--takeover --to node-3"):
+    with pytest.raises(CheckFailed, match="--accept-loss --to node-3"):
         decide_replication(observed(inventory, states), inventory)
 
 

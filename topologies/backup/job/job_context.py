@@ -100,7 +100,7 @@ class JobContext:
         if name == LATEST and found.is_suspect and (earlier := trusted(known, found.owner)):
             raise InvalidInput(
                 f"the latest {explain_suspect(self.stack, found.id, self.suspicion(found))}. To restore the last trusted one: "
-                f"`redis-topologies restore --stack {self.stack} --from {earlier[0].id}`"
+                f"`redis-topologies restore --stack {self.stack} --backup {earlier[0].id}`"
             )
         return found
 
@@ -154,7 +154,7 @@ class JobContext:
         """Read a restorable backup's manifest. Raises CheckFailed for missing snapshots, or with `to_restore` for any damage."""
         entry = self.find(name)
         if to_restore and (damage := self.damage(entry)):
-            raise CheckFailed(f"backup {entry.id} is damaged: {damage}. Nothing was touched; choose another one with --from")
+            raise CheckFailed(f"backup {entry.id} is damaged: {damage}. Nothing was touched; choose another one with --backup")
         found = self.manifest(entry)
         assert found is not None  # noqa: S101 - restorable ones have one
         if missing := missing_snapshots(found, entry.snapshots):

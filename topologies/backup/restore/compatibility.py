@@ -91,5 +91,5 @@ def require_no_data(observation: Observation, nodes: Iterable[NodeEntry]) -> Non
         held = " and ".join(text for text, count in parts.items() if count)
         raise HoldsData(
             f"stack {observation.stack} holds {held}, which a restore would replace; restore into another stack (--to), or give "
-            "them up with --replace"
+            "them up with --accept-loss"
         )

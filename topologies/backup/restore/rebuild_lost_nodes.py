@@ -62,7 +62,7 @@ def new_owners(manifest: Manifest, lost: Slots, missing: Sequence[NodeEntry]) ->
     if sum(map(slot_total, shards)) != slot_total(lost) or len(shards) > len(nodes):
         raise CheckFailed(
             f"slots {format_slots(lost)} have no owner any more, and backup {manifest.id} has other shards than those that were "
-            "lost; restore the whole stack instead (--replace), which gives up what the other shards hold"
+            "lost; restore the whole stack instead (--accept-loss), which gives up what the other shards hold"
         )
     return {node.name: slots for node, slots in zip(nodes, shards, strict=False)}
 

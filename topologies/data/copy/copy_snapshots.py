@@ -271,7 +271,7 @@ def require_empty(access: Access, shards: TargetShards) -> None:
     libraries = sum(int(info.get("number_of_libraries", "0")) for info in infos)
     if keys or libraries:
         held = f"{keys:,} keys" + (f" and functions ({libraries} libraries)" if libraries else "")
-        raise HoldsData(f"stack {access.inventory.stack} holds {held}. Nothing was changed; --replace gives them up")
+        raise HoldsData(f"stack {access.inventory.stack} holds {held}. Nothing was changed; --accept-loss gives them up")
 
 
 def empty(access: Access, shards: TargetShards) -> None:

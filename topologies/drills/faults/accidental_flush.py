@@ -96,7 +96,7 @@ class Flush(Fault):
         began = time.monotonic()
         self._await_in_archive(self._second)
         archived = time.monotonic()
-        restored = run_script(origin_of(self._access), "archive", "restore", "--at", str(self._second), "--replace")
+        restored = run_script(origin_of(self._access), "archive", "restore", "--at", str(self._second), "--accept-loss")
         self._is_flushed = False
         sources = ", ".join(f"shard {shard} from {node}" for shard, node in restored["sources"].items())
         return (

@@ -71,7 +71,7 @@ class LoseData(RemoveNode):
         if not self._is_lost:
             return "nothing was lost"
         stack = origin_of(self._access)
-        restored = run_script(stack, "restore", "--from", self._backup, "--rebuild", *self._only_lost_shard)
+        restored = run_script(stack, "restore", "--backup", self._backup, "--rebuild", *self._only_lost_shard)
         missing = self.containers.engines.absent(self.targets)
         if missing:
             raise FaultFailed(f"the restore succeeded, but {', '.join(node.name for node in missing)} is still missing")
@@ -116,7 +116,7 @@ class CorruptBackup(LoseData):
     def evidence(self) -> str:
         removed = super().evidence()
         verify = self._expect_refusal("backup", "verify", self._damaged_backup, "--no-digest")
-        restore = self._expect_refusal("restore", "--from", self._damaged_backup, "--rebuild")
+        restore = self._expect_refusal("restore", "--backup", self._damaged_backup, "--rebuild")
         return f"{removed}; {verify}; {restore}"
 
     def _expect_refusal(self, script: str, *arguments: str) -> str:

@@ -39,7 +39,7 @@ def advice_for_empty_shards(inventory: Inventory, lost: Sequence[NodeEntry]) -> 
     shards = ", ".join(str(number) for number, nodes in members.items() if nodes <= names)
     if not shards:
         return ""
-    command = f"redis-topologies restore --stack {inventory.stack} --replace"
+    command = f"redis-topologies restore --stack {inventory.stack} --accept-loss"
     return f"; they were all copies of shard {shards}, which is empty now: `{command}`"
 
 

@@ -198,7 +198,7 @@ def _require_files(stack: Stack, give_up: str) -> None:
     if newer := newer_replicas(observation, access.inventory):
         raise UsageError(
             f"stack {stack} would start again with older data: {newer}. Promote a replica first: "
-            f"redis-topologies switchover --stack {stack} --takeover; or give the data up: {give_up}. Nothing was changed"
+            f"redis-topologies switchover --stack {stack} --accept-loss; or give the data up: {give_up}. Nothing was changed"
         )
     if lost := data_in_memory_only(observation) or _hidden_in_silence(Containers(access.inventory), observation):
         raise UsageError(

@@ -135,7 +135,7 @@ def test_nodes_that_were_all_copies_of_a_shard_come_back_empty_and_the_user_is_t
     assert advice_for_empty_shards(cluster, [cluster.node("node-1-1"), cluster.node("node-2-2")]) == ""
     advice = advice_for_empty_shards(cluster, [cluster.node("node-2-1"), cluster.node("node-2-2")])
     assert "all copies of shard 2" in advice
-    assert "redis-topologies restore --stack s --replace" in advice
+    assert "redis-topologies restore --stack s --accept-loss" in advice
 
 
 def test_a_power_cut_shortens_files_or_removes_them() -> None:

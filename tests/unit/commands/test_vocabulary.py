@@ -1,0 +1,104 @@
+"""Each idea has one spelling in every command, in the help, in messages and in the manual."""
+
+import ast
+import re
+import shlex
+from functools import cache
+
+import pytest
+
+from toolchain.manual.commands import sections
+from topologies.commands._vocabulary import FORMER_SPELLINGS
+from topologies.commands.main import COMMANDS, load
+from topologies.next_steps import advice_in
+from topologies.paths import PACKAGE, PROJECT_FOLDER
+
+OWN_MEANINGS = {
+    "--from": {"migrate plan", "migrate run"},  # the source
+    "--to": {"switchover", "restore", "archive restore"},  # the destination
+    "--replace": {"backup import-key"},  # keeps what it replaces, so nothing is lost
+}
+"""Where a former spelling is the only name of another idea."""
+FORMER = {spelling for spellings in FORMER_SPELLINGS.values() for spelling in spellings}
+
+
+@cache
+def command_tree():
+    def walk(words, command):
+        yield words, command
+        for name, inner in getattr(command, "commands", {}).items():
+            yield from walk(f"{words} {name}", inner)
+
+    return dict(found for name in COMMANDS for found in walk(name, load(name)))
+
+
+def shown_options(command):
+    options = (option for option in command.params if option.param_type_name == "option")
+    spellings = (
+        spelling
+        for option in options
+        for spelling in (*option.opts, *option.secondary_opts)
+        if spelling not in FORMER_SPELLINGS.get(option.opts[0], ())
+    )
+    return {*spellings, "--help"}
+
+
+def flaws_of(line):
+    """What is wrong with a command line, judged by the command tree."""
+    words = shlex.split(line)[1:]
+    name = next((name for count in (2, 1) if (name := " ".join(words[:count])) in command_tree()), None)
+    if name is None:
+        return [] if words[0] == "x" else ["no such command"]
+    command = command_tree()[name]
+    if command.context_settings.get("ignore_unknown_options") or "--" in words:
+        return []
+    return [word for word in words if word.startswith("--") and word.partition("=")[0] not in shown_options(command)]
+
+
+def messages_of(path):
+    """The strings of a module without its docstrings; a value that is filled in stands as `x`."""
+    tree = ast.parse(path.read_text())
+    nodes = list(ast.walk(tree))
+    skipped = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    skipped |= {part for node in nodes if isinstance(node, ast.JoinedStr) for part in node.values}
+    for node in nodes:
+        if isinstance(node, ast.JoinedStr):
+            yield "".join(part.value if isinstance(part, ast.Constant) else "x" for part in node.values)
+        elif isinstance(node, ast.Constant) and isinstance(node.value, str) and node not in skipped:
+            yield node.value
+
+
+def test_a_former_spelling_has_one_meaning_left():
+    found = {spelling: set() for spelling in FORMER}
+    for name, command in command_tree().items():
+        for spelling in FORMER & shown_options(command):
+            found[spelling].add(name)
+    assert {spelling: names for spelling, names in found.items() if names} == OWN_MEANINGS
+
+
+def test_no_help_page_shows_a_former_spelling():
+    shown = set()
+    for name, command in command_tree().items():
+        page = next(sections(command, tuple(name.split())))
+        allowed = {spelling for spelling, names in OWN_MEANINGS.items() if any(own.startswith(name) for own in names)}
+        shown |= {(name, spelling) for spelling in FORMER - allowed if re.search(rf"{spelling}(?![\w-])", page)}
+    assert shown == set()
+
+
+def test_every_command_in_a_message_exists_as_it_is_spelled():
+    sources = (path for path in PACKAGE.rglob("*.py") if "redis-topologies " in path.read_text())
+    advised = {(path.name, step.command) for path in sources for step in advice_in(messages_of(path))}
+    assert len(advised) > 80
+    assert {found: flaws for found in advised if found[1].startswith("redis-") and (flaws := flaws_of(found[1]))} == {}
+
+
+def test_every_command_in_the_manual_exists_as_it_is_spelled():
+    pages = [PROJECT_FOLDER / "README.md", *(PROJECT_FOLDER / "docs").rglob("*.md")]
+    line = re.compile(r"(?m)(?:^|`)(redis-topologies [a-z][^`#|<>\n\\]*)")
+    lines = {(page.name, found) for page in pages for found in line.findall(page.read_text())}
+    assert {found: flaws for found in lines if (flaws := flaws_of(found[1]))} == {}
+
+
+@pytest.mark.parametrize("line", ["redis-topologies restore --replace", "redis-topologies mend", "redis-topologies status --all"])
+def test_a_wrong_command_is_noticed(line):
+    assert flaws_of(line)
