@@ -7,10 +7,10 @@ from rich.table import Table
 
 from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.endpoint.probe import endpoint_problems
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.container_drift import container_drift, endpoint_drift
 from topologies.health.drift import Drift, server_drift, shape_drift
+from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.examination import url_problems
 from topologies.health.observation import look
 from topologies.health.verdict import verdict

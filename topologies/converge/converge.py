@@ -11,6 +11,7 @@ from topologies.converge.actions import CONFIRMED, Action, Addresses, Decision, 
 from topologies.converge.closed_nodes import align_replicas
 from topologies.converge.cluster import decide_cluster
 from topologies.converge.encryption import switch_encryption
+from topologies.converge.endpoints import await_endpoints
 from topologies.converge.functions import copy_functions
 from topologies.converge.logins import restore_logins_and_addresses, restore_users
 from topologies.converge.looping_replicas import LoopingReplicas
@@ -19,7 +20,8 @@ from topologies.converge.replication import decide_replication
 from topologies.converge.restart_order import is_copying
 from topologies.converge.sentinels import decide_sentinels
 from topologies.converge.silent_nodes import SilentNodes
-from topologies.endpoint.readiness import await_endpoints
+from topologies.converge.standby_links import place_nodes, step_down_if_replaced, update_standby
+from topologies.converge.standby_roles import decide_standby
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
 from topologies.health.drift import settings_drift
 from topologies.health.observation import Observation, look
@@ -29,8 +31,6 @@ from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
-from topologies.standby.linking import place_nodes, step_down_if_replaced, update_standby
-from topologies.standby.roles import decide_standby
 
 BASE_SECONDS = 60.0
 BUSY_SECONDS = 900.0

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.endpoint.bounds import silence_seconds
-from topologies.endpoint.layout import planned_endpoints
 from topologies.plan.addresses import addressing_of
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, node_name
 from topologies.spec.ports_and_subnets import DATA_PORT, MAX_MEMBERS, SENTINEL_PORT
 from topologies.stack.endpoint_entry import Listener

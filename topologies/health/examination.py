@@ -6,11 +6,11 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from topologies.endpoint.probe import endpoint_problems
 from topologies.health.blocked_nodes import with_causes
 from topologies.health.container_comparison import SET_BACK
 from topologies.health.container_drift import container_drift
 from topologies.health.drift import Drift, settings_drift
+from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import PlainProblem, Problem
 from topologies.health.problems import find_problems

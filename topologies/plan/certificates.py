@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from topologies.endpoint.layout import endpoint_names
+from topologies.plan.endpoints import endpoint_names
 from topologies.plan.nodes import Plan, PlannedNode
 
 LOOPBACK = "127.0.0.1"

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import Any
 
-from topologies.endpoint.files import endpoint_files
 from topologies.paths import NODE_SCRIPTS
 from topologies.plan.addresses import addressing_of
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates
@@ -159,7 +158,7 @@ def stack_files(
     if certificates.ca:
         files |= {f"{node.name}/{CERTIFICATE_FILE}": certificates.nodes[node.name] for node in (*plan.nodes, *plan.surge)}
         files |= {f"{kind}/{CA_FILE}": certificates.ca for kind in {node.kind for node in plan.nodes}}
-    return files | endpoint_files(plan)
+    return files
 
 
 def files_on_host(plan: Plan, docker_host: str, files: Mapping[str, str]) -> dict[str, str]:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, get_args
 
-from topologies.endpoint.layout import planned_endpoints
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
 from topologies.security.acl_rules import data_node_rules, sentinel_rules

@@ -11,7 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.byte_sizes import format_bytes
-from topologies.endpoint.layout import planned_endpoints
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.guarantees import guarantees
 from topologies.plan.host_losses import host_losses
 from topologies.plan.nodes import Plan, PlannedNode

@@ -15,7 +15,6 @@ import pulumi
 from docker.errors import DockerException
 
 from topologies.byte_sizes import MIB, format_bytes
-from topologies.endpoint.layout import planned_endpoints
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.health.container_comparison import FIXED, declared_container, live_container
 from topologies.hosts.agent_engine import this_engine
@@ -30,6 +29,7 @@ from topologies.hosts.volume_files import declared_maxmemory, with_existing_node
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.certificates import certified_names
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import MODULES_LABEL, Plan, make_plan
 from topologies.plan.placement import place_nodes
@@ -209,7 +209,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
 def _require_source(plan: Plan, is_new: bool) -> None:
     """Check the source of a new standby. An existing standby must come up even if its source is lost."""
     if plan.spec.standby_of and is_new:
-        from topologies.standby.linking import require_source  # noqa: PLC0415 - slow, and few stacks are standbys
+        from topologies.converge.standby_links import require_source  # noqa: PLC0415 - slow, and few stacks are standbys
 
         require_source(plan.stack, plan.spec)
 

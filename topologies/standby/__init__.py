@@ -1,1 +1,1 @@
-"""A standby at a second site: linking two stacks, and moving the writes from one to the other."""
+"""The two sites of a standby pair: how they reach each other, what their nodes record, and whether they fit."""

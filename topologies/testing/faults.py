@@ -20,8 +20,8 @@ from topologies.drills.faults.process import Hang, KillAndKeepDown
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
-from topologies.endpoint.probe import endpoint_problems
 from topologies.errors import ToolkitError, UsageError
+from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.observation import Observation, look, observe
 from topologies.health.problems import shape_problems
 from topologies.plan.stop_order import stop_order

@@ -12,7 +12,7 @@ from docker.errors import APIError
 
 from topologies.endpoint.container import IMAGE as ENDPOINT_IMAGE
 from topologies.endpoint.container import endpoint_description
-from topologies.endpoint.layout import planned_endpoints
+from topologies.endpoint.files import endpoint_files
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, create_container
@@ -25,6 +25,7 @@ from topologies.hosts.remote_engine import require_local_engine
 from topologies.plan import outputs
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, shared_files, stack_files
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, make_plan
 from topologies.progress import Report
 from topologies.security.acl_rules import DATA_NODES, user_names
@@ -153,6 +154,7 @@ def _new_secrets(plan: Plan) -> _Secrets:
 
 def _write_files(client: Any, plan: Plan, secrets: _Secrets) -> None:
     files = shared_files() | lease_files() | stack_files(plan, secrets.passwords, secrets.certificates, secrets.logins)
+    files |= endpoint_files(plan)
     create_carrier(client, plan)
     client.api.put_archive(plan.carrier, CONFIG, archive(files))
 

@@ -13,7 +13,7 @@ from topologies.drills.load.load_plan import Load
 from topologies.drills.run_drills import run_drill as run_definition
 from topologies.drills.runner import DrillRequest
 from topologies.endpoint.container import IMAGE
-from topologies.endpoint.probe import endpoint_problems
+from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.observation import observe
 from topologies.hosts.copy_to_volume import copy_to_volume
 

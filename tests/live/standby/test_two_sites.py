@@ -27,13 +27,13 @@ from tests.live.two_sites import (
 )
 from tests.waiting import wait_until
 from topologies.converge.hand_back import sole_primary
+from topologies.converge.standby_roles import into_standby, send, stop_watching
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
 from topologies.monitoring.kept_connection import Server
 from topologies.monitoring.roles import Roles
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Fleet
-from topologies.standby.roles import into_standby, send, stop_watching
 
 pytestmark = pytest.mark.full
 

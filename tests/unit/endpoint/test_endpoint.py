@@ -6,10 +6,10 @@ from topologies.backup.job.run_job import JOB_OCTETS
 from topologies.drills.load.client_containers import MAIN_OCTET
 from topologies.endpoint.container import endpoint_description
 from topologies.endpoint.files import endpoint_files
-from topologies.endpoint.layout import OCTET, planned_endpoints
 from topologies.errors import InvalidInput
 from topologies.plan.addresses import addressing
 from topologies.plan.certificates import certified_names
+from topologies.plan.endpoints import OCTET, planned_endpoints
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import connection, inventory
 from topologies.spec.load import spec_from_data

@@ -10,12 +10,12 @@ from topologies.errors import InvalidInput
 from topologies.health.observation import NodeState
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import verdict
+from topologies.promotion import obstacle
 from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.standby import StandbyOf
 from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.promotion import obstacle
 from topologies.standby.record import Record, best_copy, parse_record
 from topologies.standby.source import read_source
 from topologies.throwaway.isolation import isolated

@@ -5,6 +5,8 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from topologies.converge.actions import Action
+from topologies.converge.standby_links import await_links
+from topologies.converge.standby_roles import MARK, SAVE_ROLE, send, stop_watching
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
@@ -13,13 +15,11 @@ from topologies.errors import ToolkitError
 from topologies.health.observation import observe
 from topologies.health.problems import find_problems
 from topologies.progress import Report
+from topologies.promotion import prepare_to_follow, promote, promote_by_force
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
-from topologies.standby.linking import await_links
-from topologies.standby.promotion import prepare_to_follow, promote, promote_by_force
-from topologies.standby.roles import MARK, SAVE_ROLE, send, stop_watching
 from topologies.standby.site import Site, other_site
 
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
 from topologies.backup.docker_objects import agent_container, file_server_container
-from topologies.endpoint.layout import planned_endpoints
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
 from topologies.plan.config_files import TLS_ARGUMENT
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers

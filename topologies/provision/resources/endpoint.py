@@ -6,7 +6,7 @@ import pulumi
 import pulumi_docker as docker
 
 from topologies.endpoint.container import IMAGE, endpoint_description
-from topologies.endpoint.layout import planned_endpoints
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan
 from topologies.provision.resources.container_resource import container_resource
 from topologies.provision.resources.docker_hosts import HostResources, delayed

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from topologies.endpoint.container import endpoint_description
-from topologies.endpoint.layout import planned_endpoints
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.node_description import node_description
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan
 
 

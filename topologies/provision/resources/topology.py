@@ -18,10 +18,11 @@ import pulumi
 import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
-from topologies.endpoint.layout import planned_endpoints
+from topologies.endpoint.files import endpoint_files
 from topologies.plan import outputs
 from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import stack_files
+from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.providers import (
     CertificatesProvider,
@@ -270,7 +271,7 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     # Fingerprints are public, although derived from a secret.
     shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
     files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
-        lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3])
+        lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3]) | endpoint_files(plan)
     )
     of_agent, beside_nodes = _agent_files(plan, passwords, ca)
     all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])

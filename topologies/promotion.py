@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from topologies.converge.converge import reach_shape
 from topologies.converge.hand_back import sole_primary
 from topologies.converge.sentinels import decide_sentinels
+from topologies.converge.standby_links import await_links
+from topologies.converge.standby_roles import demote, out_of_standby, send
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import Observation, look
 from topologies.progress import Report
@@ -21,9 +23,7 @@ from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
 from topologies.standby.compatibility import require_compatible
-from topologies.standby.linking import await_links
 from topologies.standby.record import Record, best_copy
-from topologies.standby.roles import demote, out_of_standby, send
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
 from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS

@@ -2,8 +2,8 @@
 
 from docker.errors import NotFound
 
-from topologies.endpoint.probe import endpoint_problems
 from topologies.errors import CheckFailed
+from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.revival import OWNER_LABEL, revive

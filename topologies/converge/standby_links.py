@@ -5,6 +5,7 @@ from collections.abc import Collection
 from pathlib import Path
 
 from topologies.converge.restart_order import is_copying
+from topologies.converge.standby_roles import demote, is_or_becomes_standby, out_of_standby, send
 from topologies.converge.wait_until_settled import COPY_SECONDS
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import Observation, look, observe
@@ -16,7 +17,6 @@ from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import REFUSALS
-from topologies.standby.roles import demote, is_or_becomes_standby, out_of_standby, send
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source, read_source
 from topologies.waiting import Wait, wait_until
