@@ -6,34 +6,44 @@ default_rules() { sed -n 's/^user default //p' "$shared/users.acl"; }
 
 has_password_login() { default_rules | grep -q '^reset on '; }
 
-is_closed_for_restore() { me CONFIG GET proc-title-template | grep -q ' closed-for-restore:'; }
+# "open" or "closed" for a restore; nothing when the server does not say.
+restore_state() {
+    case $(me CONFIG GET proc-title-template) in
+        *' closed-for-restore:'*) echo closed ;;
+        *' redis-topologies:'*) echo open ;;
+    esac
+}
 
 # From then on ACL LOAD reads the declared users. With loading.acl it would give all rights to those who are logged in as `default`.
 await_loaded_data() {
     until [ "$(me INFO persistence | field loading)" = 0 ]; do
-        alive || return 1
+        alive || return
         sleep 0.1
     done
-    ln -sf "$shared/users.acl" "$DATA/active.acl"
+    until ln -sfn "$shared/users.acl" "$DATA/active.acl"; do
+        alive || return
+        sleep 1
+    done
 }
 
-set_default_user() {
+set_default_user() (
     set -f # the rules hold asterisks
     # shellcheck disable=SC2046 # one argument for each rule; they hold hashes, no passwords
-    me ACL SETUSER default $(default_rules)
-    set +f
-}
+    [ "$(me ACL SETUSER default $(default_rules))" = OK ]
+)
 
 # Runs beside the server. On a node that is closed for a restore, the end of the restore turns the login on.
+# The server is asked again after the change, because it may have been closed in between.
 allow_password_login() {
+    local is_set=''
     has_password_login || { await_loaded_data & return; }
     await_loaded_data || return
-    while has_password_login && alive && ! is_closed_for_restore; do
-        [ "$(set_default_user)" = OK ] && break
+    while alive; do
+        case $(restore_state),$is_set in
+            open,yes) return 0 ;;
+            open,) has_password_login || return 0; set_default_user && is_set=yes && continue ;;
+            closed,*) [ "$(me ACL SETUSER default off)" = OK ] && me CLIENT KILL USER default >/dev/null && return ;;
+        esac
         sleep 0.1
     done
-    if is_closed_for_restore; then # it may have been closed in between
-        me ACL SETUSER default off >/dev/null
-        me CLIENT KILL USER default >/dev/null
-    fi
 }

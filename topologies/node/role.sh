@@ -12,9 +12,7 @@ kept_role() {
 was_primary() {
     if [ "$TOPOLOGY" = cluster ]; then
         # "<id> <address> myself,master - 0 0 <epoch> connected 0-5460": slots begin at the ninth word.
-        grep 'myself,master' "$DATA/nodes.conf" 2>/dev/null | while read -r _ _ _ _ _ _ _ _ slots; do
-            [ -z "$slots" ] || echo yes
-        done | grep -q yes
+        grep 'myself,master' "$DATA/nodes.conf" 2>/dev/null | cut -d ' ' -f 9- | grep -q .
     else
         [ -s "$DATA/server.conf" ] && [ -z "$(kept_role)" ]
     fi
@@ -49,16 +47,18 @@ peer_view() {
     esac
 }
 
-peer_views() { for peer in $PEERS; do peer_view "$peer" & done; wait; }
+peer_views() { local peer; for peer in $PEERS; do peer_view "$peer" & done; wait; }
 
 # The primary that more than half of the sentinels name, unless it is this node or follows it: two nodes that follow each other never sync.
 majority_of_sentinels() {
+    local new
     new=$(majority_of "$(for sentinel in $SENTINELS; do ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL get-master-addr-by-name "$SERVICE" | head -n 1; done)")
     [ "${new:-$ADDRESS}" = "$ADDRESS" ] || [ "$(peer_view "$new")" = mine ] || echo "$new"
 }
 
 # majority_of ANSWERS: the line that more than half of the sentinels answered; empty when there is none.
 majority_of() {
+    local candidate votes
     for candidate in $(printf '%s\n' "$1" | sort -u); do
         votes=$(printf '%s\n' "$1" | grep -cxF "$candidate")
         # shellcheck disable=SC2086 # counts the words
@@ -68,6 +68,7 @@ majority_of() {
 
 # In a cluster: true when a peer no longer counts this node as the owner of slots.
 slots_taken_over() {
+    local id peer line
     id=$(grep myself "$DATA/nodes.conf" | cut -d ' ' -f 1)
     for peer in $PEERS; do
         line=$(ask admin "$peer" "$PORT" CLUSTER NODES | grep "^$id ") || continue
@@ -135,6 +136,7 @@ wait_for_failover() {
 # overwrites its snapshot; one that starts with `no` loads a snapshot that may be old. So a node starts with the value of its last run, which
 # server.conf contains, and on a new volume with the declared one.
 settle_append_only() {
+    local declared log
     declared=$(declared_value appendonly)
     append_only=$(last_append_only)
     # shellcheck disable=SC2012 # the server names these files
@@ -150,7 +152,9 @@ settle_append_only() {
 
 # Settings of this node alone: its identity, its certificate, its ports and the address that it announces.
 own_lines() {
-    printf 'proc-title-template "%s"\n' "$(identity)"
+    local title plain_port tls_port
+    title=$(identity) || return
+    printf 'proc-title-template "%s"\n' "$title"
     if [ "$TOPOLOGY" = cluster ]; then
         [ "$TLS_MODE" = required ] && plain_port=0 || plain_port=$PORT
         tls_port=$((PORT + ${TLS_PORT_OFFSET:-1}))
@@ -164,14 +168,35 @@ own_lines() {
 }
 
 # Applications are locked out until a restore has ended, whatever restarts meanwhile (topologies/servers/closed_for_restore.py).
-# Replicas, sentinels and the restore itself need the other users. `backup` must not copy half a restore. Nothing is evicted before the data
-# was compared with the backup's; the limit comes back when the node opens (topologies/converge/closed_nodes.py).
-close_for_restore() {
-    [ -e "$DATA/fenced" ] || return 0
-    replace "$DATA/fenced.acl" "$(sed -E -e '/^user (default|admin|replication|sentinel|monitor|backup) /!s/^user ([^ ]+) .*/user \1 reset off/' \
-        -e 's/^user backup .*/& -psync -sync/' "$shared/loading.acl")"
-    printf 'aclfile %s/fenced.acl\nmaxmemory 0\n' "$DATA"
-    say "a restore has not ended: applications are kept out" >&2
+# Replicas, sentinels and the restore itself need the other users. `backup` must not copy half a restore.
+write_closed_users() {
+    local users
+    users=$(sed -E -e '/^user (default|admin|replication|sentinel|monitor|backup) /!s/^user ([^ ]+) .*/user \1 reset off/' \
+        -e 's/^user backup .*/& -psync -sync/' "$shared/loading.acl") || users=''
+    [ -n "$users" ] || die "cannot read $shared/loading.acl" # a server without users would let everybody in
+    replace "$DATA/fenced.acl" "$users"
+    say "a restore has not ended: applications are kept out"
+}
+
+# Only prints, because it runs in a subshell, where `die` would not end the start.
+server_conf_lines() {
+    [ -z "$role" ] || printf '%s\n' "$role"
+    printf 'include %s/declared.conf\n' "$shared"
+    own_lines || return
+    [ -z "$append_only" ] || printf 'appendonly %s\n' "$append_only"
+    # Nothing is evicted before the data was compared with the backup. The limit returns in topologies/converge/closed_nodes.py.
+    [ ! -e "$DATA/fenced" ] || printf 'aclfile %s/fenced.acl\nmaxmemory 0\n' "$DATA"
+    promotion_bar || return
+    [ -z "$held" ] || hold_line
+}
+
+# A node starts with all of its guards or not at all.
+write_server_conf() {
+    local lines
+    ln -sfn "$shared/loading.acl" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
+    [ ! -e "$DATA/fenced" ] || write_closed_users
+    lines=$(server_conf_lines) || die "cannot compose $DATA/server.conf"
+    replace "$DATA/server.conf" "$lines"
 }
 
 # True when this node may start with an older state than its replicas have. Without automatic failover (`never`), Docker leaves it down,
@@ -180,45 +205,34 @@ may_be_behind() {
     [ "$RESTART" = after-failover ] || has_lost_its_log || { [ "$RESTART" = never ] && [ "$(last_append_only)" != yes ]; }
 }
 
+# Sets `role` (a `replicaof` line, or nothing), `held` (confirm.sh) and `append_only`, and writes server.conf.
 settle_role() {
-    restored= # for one start after a restore: it stopped all others, so there is nobody to ask and nobody to wait for
-    rm "$DATA/restored" 2>/dev/null && restored=yes
+    local restored='' primary=''
+    role='' held=''
+    [ ! -e "$DATA/server.conf" ] || [ -r "$DATA/server.conf" ] || die "cannot read $DATA/server.conf, which holds this node's role"
+    # A restore has stopped all others, so for one start there is nobody to ask and nobody to wait for.
+    [ ! -e "$DATA/restored" ] || restored=yes
     [ -z "$restored" ] && may_be_behind && was_primary && wait_for_failover
-    role=
-    if [ "$TOPOLOGY" != cluster ]; then
-        if [ ! -s "$DATA/server.conf" ]; then
-            # An empty node must not become primary, or its replicas would be emptied: it waits until convergence gives it a role.
-            role="replicaof 127.0.0.1 1"
-        else
-            role=$(kept_role)
-            if [ -z "$role" ] && [ -z "$restored" ]; then
-                new=$(primary_elsewhere)
-                [ -n "$new" ] && role="replicaof $new $LINK_PORT" && say "$new is primary now: starting as its replica"
-            fi
-        fi
+    if [ "$TOPOLOGY" = cluster ]; then
+        [ -n "$restored" ] || ! was_primary || held=yes
+    elif [ ! -s "$DATA/server.conf" ]; then
+        role="replicaof 127.0.0.1 1" # a blank primary would empty its replicas, so it waits until convergence gives it a role
+    else
+        role=$(kept_role) || die "cannot read the role from $DATA/server.conf"
+        [ -n "$role$restored" ] || primary=$(primary_elsewhere)
+        [ -z "$primary" ] || { role="replicaof $primary $LINK_PORT" && say "$primary is primary now: starting as its replica"; }
+        [ -n "$role$restored" ] || [ "$TOPOLOGY" = standalone ] || held=yes
     fi
-    held= # confirm.sh
-    case $TOPOLOGY in
-        sentinel | replication) [ -n "$role$restored" ] || held=yes ;;
-        cluster) [ -n "$restored" ] || ! was_primary || held=yes ;;
-    esac
     settle_append_only
-    ln -sf "$shared/loading.acl" "$DATA/active.acl" || die "cannot write $DATA/active.acl: is the disk full?" # password_login.sh
-    replace "$DATA/server.conf" "$(
-        [ -z "$role" ] || printf '%s\n' "$role"
-        printf 'include %s/declared.conf\n' "$shared"
-        own_lines
-        [ -z "$append_only" ] || printf 'appendonly %s\n' "$append_only"
-        close_for_restore
-        promotion_bar | cut -d ' ' -f 1,2
-        [ -z "$held" ] || hold_line
-    )"
+    write_server_conf
+    rm -f "$DATA/restored" || die "cannot remove $DATA/restored"
 }
 
 # Records on the volume its stack, node, engine, limits and address index, for the checks in topologies/provision/.
 # The volume's labels cannot change, so they may be outdated.
 write_identity() {
-    version=$("$(server_binary)" --version)
+    local version databases default
+    version=$("$(server_binary)" --version) || die "the server does not tell its version"
     version=${version#*v=}
     case $TOPOLOGY in cluster) databases=cluster-databases default=1 ;; *) databases=databases default=16 ;; esac
     databases=$(declared_value "$databases")

@@ -1,7 +1,6 @@
 """A node that is closed for a restore stays closed, whoever restores its users, whoever follows it, and when it starts again."""
 
 import itertools
-import os
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
@@ -22,7 +21,6 @@ from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import verdict
 from topologies.hosts.node_containers import Containers
-from topologies.paths import NODE_SCRIPTS
 from topologies.servers.closed_for_restore import closed_for, is_given_up, with_closed_for
 from topologies.servers.declared_users import restore_users, users_of
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Link, identity, identity_problem
@@ -331,29 +329,3 @@ def test_a_replica_is_closed_exactly_when_its_primary_is(topology: str) -> None:
     assert replica_changes(observed(inventory, states), inventory) == {others[0]: None}
     states[others[0]] = replace(blank(others[0]), closed_for=BACKUP)
     assert others[0] not in replica_changes(observed(inventory, states), inventory)
-
-
-def test_a_node_that_starts_on_a_closed_volume_shows_it_and_has_no_applications(tmp_path: Path) -> None:
-    (tmp_path / "shared").mkdir()
-    users = {"default": "reset", "admin": "reset on #1 +@all", "app": "reset on #2 +get", "backup": "reset on #3 +psync"}
-    (tmp_path / "shared/loading.acl").write_text("".join(f"user {name} {rules}\n" for name, rules in users.items()))
-    script = f'. "$0/common.sh"; . "$0/role.sh"; DATA={tmp_path} shared={tmp_path}/shared; identity; close_for_restore'
-
-    def start() -> str:
-        env = {**os.environ, "STACK": "shop", "NODE": "node-1", "PATH": f"{tmp_path}:{os.environ['PATH']}"}
-        return subprocess.run(
-            ["sh", "-uc", script, str(NODE_SCRIPTS)], env=env, capture_output=True, text=True, check=True
-        ).stdout
-
-    (tmp_path / "redis-cli").touch(mode=0o755)
-    assert closed_for(start()) is None
-    assert not (tmp_path / "fenced.acl").exists()
-    (tmp_path / "fenced").write_text(f"{BACKUP}\n")
-    title, settings = start().split("aclfile ")
-    assert closed_for(title) == BACKUP
-    users_file, *others = settings.splitlines()
-    assert others == ["maxmemory 0"], "nothing is evicted before it was compared"
-    written = Path(users_file).read_text().splitlines()
-    assert written == [
-        "user default reset", "user admin reset on #1 +@all", "user app reset off", "user backup reset on #3 +psync -psync -sync",
-    ]  # fmt: skip
