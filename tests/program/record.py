@@ -13,7 +13,7 @@ from tests.program.test_components import plan_of, register
 
 FOLDER = Path(__file__).resolve().parent / "recorded"
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
-NOT_RECORDED = ("uploads", "files", "digest")
+NOT_RECORDED = ("uploads", "files", "digest", "inventory_json")
 """Configuration files: nothing that runs is made anew when they change."""
 
 

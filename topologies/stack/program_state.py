@@ -1,16 +1,18 @@
 """Finds the stacks that a user's own Pulumi program declares with the components, in its state or its saved outputs."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
 from topologies.pulumi_cli.state_file import revealed
+from topologies.stack.kept import CREDENTIALS_TYPE
 from topologies.user_files import read_user_text
 
 COMPONENT_TYPE = "redis:topology:Topology"
 """Part of the URN of every resource below it: a type per topology would replace everything when the topology changes."""
+FILES_TYPE = "pulumi-python:dynamic/redis:Files"
 
 
 def read_outputs(path: Path) -> dict[str, dict[str, Any]]:
@@ -45,16 +47,36 @@ def _is_stack(value: Any) -> bool:
 def stacks_in_state(exported: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """The stacks in a state that `pulumi stack export --show-secrets` printed, by name.
 
-    Each has its outputs, `pulumi_stack`, and the name that it has in the program as `component`.
+    Each has its outputs, `pulumi_stack`, and the name that it has in the program as `component`. A stack whose first update has
+    not ended has no output `connection`.
     """
     found = {}
-    for resource in (exported.get("deployment") or {}).get("resources") or ():
+    resources = (exported.get("deployment") or {}).get("resources") or ()
+    for resource in (resource for resource in resources if resource.get("type") == COMPONENT_TYPE):
         outputs = revealed(resource.get("outputs") or {})
-        if resource.get("type") == COMPONENT_TYPE and _is_stack(outputs):
+        if not _is_stack(outputs):
+            outputs = _planned_outputs([child for child in resources if child.get("parent") == resource["urn"]])
+        if outputs:
             beginning, *_, component = resource["urn"].split("::")
             names = {"pulumi_stack": beginning.split(":")[-1], "component": component}
             found[str(outputs["inventory"]["stack"])] = {**outputs, **names}
     return found
+
+
+def _planned_outputs(children: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """The inventory and the credentials of a stack whose first update has failed or still runs; empty if no node can exist yet.
+
+    Pulumi writes outputs only after a successful update, but `status`, `logs` and `switchover` are needed most after a failed
+    one. The version of the servers is not known yet, so the declared one stands in.
+    """
+    inputs = (revealed(child.get("inputs") or {}) for child in children if child["type"] == FILES_TYPE)
+    files = next((found for found in inputs if found.get("inventory_json")), None)
+    credentials = next((child for child in children if child["type"] == CREDENTIALS_TYPE), None)
+    if files is None or credentials is None:
+        return {}
+    inventory = json.loads(files["inventory_json"])
+    inventory["engine"] |= {"image_id": files["image"], "version": inventory["spec"]["engine"]["version"]}
+    return {"inventory": inventory, "credentials": revealed(credentials["outputs"]["passwords"])}
 
 
 def choose(name: str | None, known: Mapping[str, Mapping[str, Any]]) -> str:

@@ -20,6 +20,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.ownership import write_once
+from topologies.stack.program_state import stacks_in_state
 from topologies.stack.recorded_owner import owner_of
 from topologies.stack.stack import Changes, Project, Stack
 from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KEY, SPECS, StackConfig, configured_stacks
@@ -154,7 +155,8 @@ class SpecStack(Stack):
 
     def outputs(self) -> Mapping[str, Any]:
         try:
-            return self.home.outputs
+            outputs = self.home.outputs
+            return outputs if "inventory" in outputs else stacks_in_state(self.home.state).get(self.name, {})
         except NoStack:
             raise self.missing() from None
 

@@ -34,18 +34,24 @@ def config_files(
     files: pulumi.Output[dict[str, str]],
     parent: pulumi.Resource,
     guards: Sequence[pulumi.Resource] = (),
+    inventory: pulumi.Output[dict[str, Any]] | None = None,
 ) -> Files:
-    """The shared scripts, and those of `files` that the nodes on a Docker host need. The carrier waits for `guards`."""
+    """The shared scripts, and those of `files` that the nodes on a Docker host need. The carrier waits for `guards`.
+
+    The planned `inventory` is only stored. No node starts before this resource exists, so commands find every node by it, even
+    if the update fails before the stack has outputs.
+    """
     complete: pulumi.Output[dict[str, str]] = pulumi.Output.secret(
         files.apply(lambda known: shared_files() | files_on_host(plan, docker_host, known))
     )
-    props = {
+    props: dict[str, Any] = {
         "stack": plan.stack,
         "volume": host.config.name,
         "image": host.image.image_id,
         "files": complete,
         "digest": complete.apply(digest),
         "carrier": _carrier(plan, docker_host, host, parent, guards).id,
+        **({} if inventory is None else {"inventory_json": inventory.apply(json.dumps)}),
     }
     engine = {"engine": plan.spec.hosts[docker_host].docker} if docker_host in plan.spec.hosts else {}
     return Files(plan.shared_resource_name("files", docker_host), {**props, **engine}, pulumi.ResourceOptions(parent=parent))
