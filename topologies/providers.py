@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
 
+from topologies.errors import CheckFailed, InvalidInput
+from topologies.pulumi_cli.failure_log import record
 from topologies.pulumi_cli.provider_errors import use_plain_errors
 
 if TYPE_CHECKING:
@@ -48,6 +50,8 @@ class CredentialsProvider(_Provider):
         reasons = {name: look(_olds, _news) for name, look in looks.items()}
         # Without the name of the input, Pulumi does not print its value.
         reasons[""] = _outdated(_olds, _news) if _olds and "settings" in _news else None
+        for reason in filter(None, reasons.values()):
+            record(InvalidInput(reason))
         threading.Thread(target=_load_early, daemon=True).start()
         return CheckResult(_news, [CheckFailure(name, reason) for name, reason in reasons.items() if reason])
 
@@ -153,7 +157,8 @@ class FilesProvider(_Provider):
 
     Inputs: `files` (secret), texts by path, and their `digest`; the `stack`, the `volume` and an `image`. The `carrier` is a
     container on the volume, which is made again after the volume was lost. `engine` is the address of a Docker host of the spec.
-    Pulumi's state keeps the digest alone: every node's file names all others, and Pulumi writes its state after every step.
+    `inventory_json` is only stored. Of the files, Pulumi's state keeps the digest alone: every node's file names all others, and
+    Pulumi writes its state after every step.
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
@@ -400,7 +405,6 @@ class GateProvider(_Provider):
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         from topologies.converge.replacement_gate import await_turn  # noqa: PLC0415
-        from topologies.errors import CheckFailed  # noqa: PLC0415
         from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
         from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from typer.core import TyperCommand
 
 from topologies.errors import UsageError
 from topologies.paths import PROJECT_FOLDER
@@ -19,6 +20,22 @@ PULUMI_SWITCHES = ("--yes", "-y", "--refresh", "-r", "--diff", "--skip-preview",
 PULUMI_TEXT_OPTIONS = (
     "--config-file", "--config", "-c", "--message", "-m", "--plan", "--policy-pack-config", "--event-log", "--profiling",
 )  # fmt: skip
+YES_SPELLINGS = {"-y": ["--yes"], "--yes=true": ["--yes"], "--yes=false": []}
+
+
+class _PulumiCommand(TyperCommand):
+    """Accepts Pulumi's spellings of the option --yes."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        return super().parse_args(ctx, [word for given in args for word in YES_SPELLINGS.get(given, [given])])
+
+
+PASSES_OPTIONS_TO_PULUMI: dict[str, Any] = {
+    "cls": _PulumiCommand,
+    "context_settings": {"allow_extra_args": True, "ignore_unknown_options": True},
+    "options_metavar": "[FILE] [OPTIONS]",
+}
+"""The settings of `up` and `down`."""
 
 
 def name_of_file(file: str) -> str | None:

@@ -7,7 +7,7 @@ import typer
 
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
-from topologies.commands._spec_file import overrides_of, refuse_secrets, spec_argument, stack_of_file
+from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.hosts.engine_affinity import on_its_engine
 from topologies.provision.lifecycle.bring_up import bring_up
@@ -19,7 +19,7 @@ from topologies.stack.stack_config import SPEC_KEY
 app = new_app()
 
 
-@app.command(context_settings={"allow_extra_args": True, "ignore_unknown_options": True}, options_metavar="[FILE] [OPTIONS]")
+@app.command(**PASSES_OPTIONS_TO_PULUMI)
 def main(
     context: typer.Context,
     stack: NameOption = None,
@@ -28,6 +28,7 @@ def main(
         typer.Option("--set", metavar="PATH=VALUE", help="Override a field of the spec, also for later updates. Repeatable."),
     ] = None,
     unset: Annotated[list[str] | None, typer.Option(metavar="PATH", help="Remove such an override. Repeatable.")] = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before nodes or users are removed.")] = False,
 ) -> int:
     """Create a stack from the spec in FILE, or bring it to what is declared. Other options go to `pulumi up`.
 
@@ -37,6 +38,7 @@ def main(
     changes = {**dict.fromkeys(unset or ()), **overrides_of(settings or [])}
     refuse_secrets(changes, stack)
     file, options = spec_argument(take_verbose(context.args))
+    options += ["--yes"] if yes else []
     if file:
         target = stack_of_file(project_for_files(project_options(context)), file, stack)
         return bring_up(on_its_engine(target), options, changes, Path(file).resolve(), may_switch_file=stack is not None)

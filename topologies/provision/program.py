@@ -48,6 +48,7 @@ from topologies.provision.resources.provider_engine import bind_to_engine, warn_
 from topologies.provision.resources.running_program import running_home, running_settings
 from topologies.provision.resources.stack_images import with_images
 from topologies.provision.resources.topology import Topology, TopologyArgs
+from topologies.pulumi_cli.failure_log import as_failure, record
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
@@ -82,7 +83,7 @@ STRICT = "REDIS_TOPOLOGIES_STRICT"
 """Environment variable: 1 refuses specs with warnings, such as a weak quorum. For continuous integration."""
 
 
-class PlanRefused(Unreachable):
+class PlanRefused(InvalidInput):
     """The plan does not fit what exists on the engine; nothing was changed."""
 
     def __init__(self, stack: str, reasons: tuple[str, ...]) -> None:
@@ -114,13 +115,19 @@ async def _begin_registrations() -> None:
 
 @contextmanager
 def problems_in_sentences() -> Iterator[None]:
-    """Turn errors that the user can fix into pulumi.RunError, which prints no traceback."""
+    """Record errors in the failure log. Those that the user can fix become pulumi.RunError, which prints no traceback."""
     try:
         yield
-    except ToolkitError as error:
-        raise pulumi.RunError(str(error)) from None
-    except (DockerException, OSError) as error:
-        raise pulumi.RunError(f"the Docker engine at {address_of()} failed: {error}; run the same command again") from None
+    except (ToolkitError, DockerException, OSError) as error:
+        if isinstance(error, ToolkitError):
+            failure = as_failure(error)
+        else:
+            failure = Unreachable(f"the Docker engine at {address_of()} failed: {error}; run the same command again")
+        record(failure)
+        raise pulumi.RunError(str(failure)) from None
+    except Exception as error:
+        record(as_failure(error))
+        raise
 
 
 def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
@@ -392,7 +399,7 @@ def _announce(plan: Plan, change: "ChangePreview") -> None:
     """Describe a change of topology; raises PlanRefused when it must not be made."""
     losses = () if plan.spec.change.accept_loss else change.losses
     override = (
-        (f"to continue all the same: redis-topologies up --stack {plan.stack} --set change.accept_loss=true",) if losses else ()
+        (f"to continue all the same: `redis-topologies up --stack {plan.stack} --set change.accept_loss=true`",) if losses else ()
     )
     _refuse(plan.stack, (*change.problems, *losses, *override))
     for line in change.losses:

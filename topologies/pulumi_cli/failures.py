@@ -27,9 +27,13 @@ def error_of(text: str, stack: str, backend: str, environment: Mapping[str, str]
         return Unreachable(f"the passphrase file {file} cannot be read; put it back, or correct {passphrase.FILE_VARIABLE}")
     if "no stack named" in text:
         return NoStack(f"there is no Pulumi stack {stack} in {backend}; `pulumi stack ls` lists those of your program")
-    if "currently locked" in text or "Another update is currently in progress" in text:
+    if is_locked(text):
         return Busy(f"another Pulumi process changes stack {stack}; wait until it has ended, then try again")
     return _backend_error(text, stack, backend)
+
+
+def is_locked(text: str) -> bool:
+    return "currently locked" in text or "Another update is currently in progress" in text
 
 
 def _backend_error(text: str, stack: str, backend: str) -> ToolkitError:

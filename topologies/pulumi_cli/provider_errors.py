@@ -8,14 +8,14 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from topologies.errors import ToolkitError
+from topologies.pulumi_cli.failure_log import as_failure, record
 
 MARK = "[redis-topologies] "
 OPERATIONS = ("check", "diff", "create", "read", "update", "delete")
 
 
 def use_plain_errors(provider: object) -> None:
-    """Make the provider's operations fail with a marked message and no traceback."""
+    """Make the provider's operations fail with a marked message and no traceback, and record it in the failure log."""
     for name in OPERATIONS:
         setattr(provider, name, _plain_errors()(getattr(provider, name)))
 
@@ -32,5 +32,6 @@ def _plain_errors() -> Iterator[None]:
     except Exception as error:
         # For plain `pulumi up`. The SDK formats the error after we return, so the limit stays for the rest of this failed update.
         sys.tracebacklimit = 0
-        kind = "" if isinstance(error, ToolkitError) else f"{type(error).__name__}: "
-        raise RuntimeError(f"{MARK}{kind}{error}") from None
+        failure = as_failure(error)
+        record(failure)
+        raise RuntimeError(f"{MARK}{failure}") from None

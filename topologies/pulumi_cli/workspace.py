@@ -17,9 +17,10 @@ from functools import cached_property
 from pathlib import Path
 from typing import IO, Any
 
-from topologies.errors import ToolkitError, Unreachable
+from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.pulumi_cli.backend import backend_folder, backend_url, project_settings, without_login
 from topologies.pulumi_cli.events import Event, event_file, parse_event
+from topologies.pulumi_cli.failure_log import combined, failure_log
 from topologies.pulumi_cli.failures import error_of
 from topologies.pulumi_cli.install import provide_pulumi
 from topologies.pulumi_cli.provider_errors import provider_message
@@ -28,6 +29,7 @@ from topologies.pulumi_cli.terminal import exit_code, run_visibly
 log = logging.getLogger(__name__)
 
 QUERY_SECONDS = 120
+RUNS_PROGRAM = ("up", "preview")
 FEWER_COLLECTIONS = {"GOGC": "400"}
 """Tunes Go's garbage collector in Pulumi and its providers. With 100 nodes, it trades 200 MB for a tenth of the CPU time."""
 EMPTY_VARIABLE = "REDIS_TOPOLOGIES_EMPTY"
@@ -90,8 +92,22 @@ class Workspace:
     ) -> str:
         """Run a Pulumi command about `stack`, and return its output. `text` is its standard input.
 
-        Pulumi is interrupted, never killed, on Ctrl-C and after `seconds`. Raises what `error_of` makes of a failure.
+        Pulumi is interrupted, never killed, on Ctrl-C and after `seconds`. Raises the error of the program or its providers,
+        or else what `error_of` makes of a failure.
         """
+        if arguments[0] not in RUNS_PROGRAM:
+            return self._run(arguments, stack, variables, seconds, text)
+        with failure_log() as failures:
+            try:
+                return self._run(arguments, stack, {**(variables or {}), **failures.variables}, seconds, text)
+            except ToolkitError:
+                if recorded := failures.read():
+                    raise combined(recorded) from None
+                raise
+
+    def _run(
+        self, arguments: Sequence[str], stack: str, variables: Mapping[str, str] | None, seconds: float, text: str | None
+    ) -> str:
         environment, backend = self._environment(variables), self.backend_name
         with _output_files(arguments[0]) as files:
             process = subprocess.Popen(
@@ -124,7 +140,7 @@ class Workspace:
             messages = [provider_message(one["message"]) for one in diagnostics if one.get("severity") == "error"]
             reasons = " ".join(" ".join(messages).split())
             if reasons:  # the update has begun, so the backend, the stack and the passphrase are right
-                raise ToolkitError(f"`pulumi {arguments[0]}` of stack {stack} failed: {reasons}")
+                raise CheckFailed(f"`pulumi {arguments[0]}` of stack {stack} failed: {reasons}")
             raise error_of(errors if errors.strip() else output, stack, backend, environment)
         return output
 
@@ -132,7 +148,7 @@ class Workspace:
         self, arguments: Sequence[str], variables: Mapping[str, str] | None = None, stdout: IO[Any] | None = None
     ) -> int:
         """Run a Pulumi command with its own display; returns one of our exit codes."""
-        code = run_visibly(["pulumi", *arguments], self.folder, self._environment(variables), stdout)
+        code = run_visibly(["pulumi", *arguments], self.folder, self._environment(variables), stdout, handles_hangup=False)
         log.debug("pulumi %s ended with %d", " ".join(arguments[:1]), code)
         return exit_code(code)
 

@@ -178,7 +178,7 @@ def test_any_other_failure_of_pulumi_leaves_the_data_alone(
     refusal: str, left: list[str], engine: Engine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fail_to_destroy(engine, monkeypatch, refusal, *left)
-    with pytest.raises(ToolkitError, match="for the reason above"):
+    with pytest.raises(ToolkitError, match="without giving a reason"):
         take_down(cluster(), "delete")
     assert engine.done == []
 
@@ -240,7 +240,7 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     if accepts_loss:
         assert take_down(cluster(), "keep") == ExitCode.OK
     else:
-        with pytest.raises(UsageError, match=r"5 keys to disk .* --data delete\. Nothing was changed"):
+        with pytest.raises(UsageError, match=r"5 keys to disk .* --data delete`\. Nothing was changed"):
             take_down(cluster(), "keep")
         assert engine.done == []
         assert take_down(cluster(), "delete") == ExitCode.OK
@@ -282,7 +282,7 @@ def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(node_containers.Containers, "labelled", lambda *_: map(made, files))
-    with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* Run `up` again first"):
+    with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* First run `redis-topologies up"):
         take_down(cluster(), "keep")
     assert engine.done == []
 

@@ -6,6 +6,7 @@ import threading
 
 import pytest
 
+from topologies.provision.lifecycle.update_failure import Complaint
 from topologies.provision.lifecycle.update_progress import BEGINS, DONE, asks_for_pulumi_output, shown_progress
 
 CONTAINER, GATE = "docker:index/container:Container", "pulumi-python:dynamic/redis:Gate"
@@ -26,7 +27,7 @@ def said(severity, message, **more):
 
 def shown(*events, end=""):
     lines, problems = [], []
-    with shown_progress(lines.append, problems.append) as file:
+    with shown_progress(lines.append, problems.append, problems.append) as file:
         subprocess.run(
             ["cat"], input="".join(f"{json.dumps(event)}\n" for event in events) + end, stdout=file, text=True, check=True
         )
@@ -58,7 +59,7 @@ def test_a_replacement_is_told_without_gates_and_carriers():
     )
 
 
-def test_warnings_errors_and_unknown_output_are_all_shown():
+def test_warnings_are_shown_and_errors_and_unknown_output_are_held_back():
     assert shown(
         said("warning", "replicas is 0"),
         said("error", "port is already allocated", urn=urn(CONTAINER, "node-1")),
@@ -70,10 +71,10 @@ def test_warnings_errors_and_unknown_output_are_all_shown():
         [],
         [
             "warning: replicas is 0",
-            "error: node-1: port is already allocated",
-            "error: node-2: no replica is in sync",
-            "a provider wrote this to stderr",
-            "panic: no newline",
+            Complaint("port is already allocated", "node-1"),
+            Complaint("no replica is in sync"),
+            Complaint("a provider wrote this to stderr"),
+            Complaint("panic: no newline"),
         ],
     )
 
@@ -84,7 +85,7 @@ def test_an_event_that_was_cut_off_is_not_shown():
 
 def test_a_line_is_shown_while_pulumi_runs():
     seen = threading.Event()
-    with shown_progress(lambda _line: seen.set(), print) as file:
+    with shown_progress(lambda _line: seen.set(), print, print) as file:
         print(json.dumps(said("info", "all nodes meet")), file=file, flush=True)
         assert seen.wait(60)
 

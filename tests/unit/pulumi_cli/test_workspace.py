@@ -11,7 +11,7 @@ import pytest
 
 from tests.unit.projects import home
 from tests.waiting import wait_until
-from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
+from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
 from topologies.pulumi_cli.failures import NoPassphrase, NoStack, error_of
 from topologies.pulumi_cli.pulumi_stack import changes_in
 from topologies.pulumi_cli.terminal import exit_code, run_visibly
@@ -81,7 +81,7 @@ def test_a_failed_update_tells_the_reason_from_its_events(fake_pulumi: Path) -> 
     fake_pulumi.write_text(f"#!/bin/sh\necho '{event}'\necho 'error: update failed' >&2\nexit 255\n")
     with pytest.raises(ToolkitError, match="node-1 does not answer") as error:
         home().up()
-    assert type(error.value) is ToolkitError, "it is a node that does not answer, not the backend"
+    assert type(error.value) is CheckFailed, "it is a node that does not answer, not the backend"
 
 
 def test_an_update_that_takes_too_long_is_interrupted_and_not_killed(fake_pulumi: Path, tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
-from topologies.errors import ExitCode, ToolkitError, UsageError
+from topologies.errors import ExitCode, UsageError
 from topologies.hosts.docker_client import use_no_certificates
 from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.progress import Report
@@ -45,7 +45,7 @@ def bring_up(
     """Run `pulumi up` with `options` on the user's terminal; returns one of our exit codes.
 
     `changes` override fields from now on. `file` is the spec; a stack that was deployed from another one is refused unless
-    it `may_switch_file`. Raises Busy while another process changes the stack.
+    it `may_switch_file`. Raises Busy while another process changes the stack, and the reason if the update fails.
     """
     if file is None and not stack.is_declared and not stack.home.exists():
         stack.require_declared()
@@ -71,16 +71,21 @@ def bring_up(
         heal(stack.home, state, engines, _report)
         # Skip the preview: the update makes the same checks before its first change. Hide the outputs, which are long.
         arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
-        code = run_update(stack.home, arguments, _report, ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None)
-        StateGuard.of(stack).save()  # the program cannot save the copy after Ctrl-C, or with ONE_STATE_WRITE
-        if code == ExitCode.OK:
-            clean_former_places(stack, spec, state)
-            finish_healing(state, engines, _report, lambda: [stack.access()])
-    if finish(code, "up", stack.name) == ExitCode.OK and absent:
+        again = f"`redis-topologies up --stack {stack}`"
+        variables = ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None
+        try:
+            code = run_update(stack.home, arguments, _report, again, variables)
+        finally:
+            StateGuard.of(stack).save()  # the program cannot save the copy after Ctrl-C, or with ONE_STATE_WRITE
+        if code == ExitCode.INTERRUPTED:
+            _report(f"interrupted; {again} continues from here")
+            return code
+        clean_former_places(stack, spec, state)
+        finish_healing(state, engines, _report, lambda: [stack.access()])
+    if absent:
         return report_absent(stack, absent)
-    if code == ExitCode.OK:
-        _report(directions(stack))
-    return code
+    _report(directions(stack))
+    return ExitCode.OK
 
 
 def take_over_settings(stack: SpecStack, report: Report, file: Path | None = None) -> None:
@@ -132,17 +137,6 @@ def _is_found_by_labels(stack: SpecStack, spec: Spec, state: StackState) -> bool
     share the backend.
     """
     return not (state.ids or spec.hosts or spec.restore_from) and stack.home.workspace.backend_folder is not None
-
-
-def finish(code: int, task: str, stack: str) -> int:
-    """Tell the user how `up` or `down` goes on after an interruption; raises ToolkitError after a failure."""
-    if code == ExitCode.INTERRUPTED:
-        print(f"{task}: interrupted; `redis-topologies {task} --stack {stack}` continues from here")
-    elif code != ExitCode.OK:
-        raise ToolkitError(
-            f"`{task}` of stack {stack} failed, for the reason above; `redis-topologies {task} --stack {stack}` tries again"
-        )
-    return code
 
 
 def _report(line: str) -> None:

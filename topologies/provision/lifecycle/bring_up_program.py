@@ -1,5 +1,6 @@
 """Brings up everything that a user's own Pulumi program declares, and heals its stacks as `bring_up.py` heals one."""
 
+import shlex
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import ExitStack, suppress
@@ -18,7 +19,7 @@ from topologies.provision.lifecycle.update_hosts import (
     leave_out_silent_hosts,
     report_absent,
 )
-from topologies.provision.lifecycle.update_progress import directions
+from topologies.provision.lifecycle.update_progress import directions, run_with_pulumi_output
 from topologies.pulumi_cli.processes import end_orphaned_plugins
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
@@ -91,14 +92,15 @@ def _override(stack: ProgramStack, changes: Changes) -> None:
 
 def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Sequence[str]) -> int:
     home = project.home
+    again = f"`redis-topologies up --project {shlex.quote(str(project.folder))}`"
     if not owners:
-        return home.run_in_terminal(arguments)
+        return run_with_pulumi_output(home, arguments, again)
     on_hosts = {stack: _next_spec(stack) for stack in project.stacks() if stack.spec().hosts}
     absent = {stack: leave_out_silent_hosts(stack, spec) for stack, spec in on_hosts.items()}
     state = parse_state(home.state, absent_hosts(home))
     engines = _engines(state)
     if engines is None:
-        return home.run_in_terminal(arguments)
+        return run_with_pulumi_output(home, arguments, again)
     is_certain = bool(state.pending) or home.workspace.backend_folder is not None
     end_orphaned_plugins(home.workspace.folder)
     state = finish_pending(home, state)
@@ -109,7 +111,7 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
         clean_newcomers(stack, spec, states[stack])
     heal(home, state, engines, _report)
     unapplied = [option for stack in on_hosts if stack.pinned_spec for option in program_options(stack, state.options)]
-    code = home.run_in_terminal([*arguments, *state.options, *unapplied])
+    code = run_with_pulumi_output(home, [*arguments, *state.options, *unapplied], again)
     if code != ExitCode.OK:
         return code
     for stack in project.stacks():

@@ -13,7 +13,7 @@ import docker
 from docker.errors import APIError, NotFound
 
 from topologies.converge.data_files import loss_without_state
-from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, Unreachable
+from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.agent_engine import agent_elsewhere, this_engine
 from topologies.hosts.copy_to_volume import VOLUME_WRITER
@@ -201,16 +201,10 @@ def finish_pending(home: PulumiStack, state: StackState, prefix: str = "") -> St
 
 
 def refresh(home: PulumiStack, options: Sequence[str]) -> None:
-    """Run `pulumi refresh`, showing only problems. Raises ToolkitError when it fails."""
+    """Run `pulumi refresh`, showing only problems. Raises the reason if it fails."""
     arguments = ["refresh", "--yes", "--skip-preview", "--non-interactive", "--suppress-outputs", *options]
-    code = run_update(home, arguments, lambda _line: None)
-    if code == ExitCode.INTERRUPTED:
+    if run_update(home, arguments, lambda _line: None, "the same command") == ExitCode.INTERRUPTED:
         raise KeyboardInterrupt
-    if code != ExitCode.OK:
-        raise ToolkitError(
-            f"Pulumi could not read what exists of stack {home.name}, for the reason above; solve that, "
-            "then run the command again"
-        )
 
 
 def labels_of(stack: Stack, owner: str | None = None) -> dict[str, list[str]]:
@@ -312,6 +306,6 @@ def _remove(client: docker.DockerClient, found: StackObject) -> None:
     except NotFound:
         return
     except APIError as error:
-        raise ToolkitError(
+        raise Unreachable(
             f"the {found.kind} {found.name} was left by an interrupted run and cannot be removed: {error.explanation or error}"
         ) from None

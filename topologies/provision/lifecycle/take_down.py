@@ -1,8 +1,9 @@
 """Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from functools import partial
 from itertools import product
 from typing import Any, Literal
 
@@ -13,7 +14,7 @@ from topologies import PROGRAM
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
 from topologies.converge.temporary_replicas import temporary_primaries
-from topologies.errors import ExitCode, ToolkitError, Unreachable, UsageError
+from topologies.errors import CheckFailed, ExitCode, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import Observation, look
 from topologies.health.shards import live_shards
 from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
@@ -22,7 +23,7 @@ from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.migration.release import give_up, require_complete_source
-from topologies.provision.lifecycle.bring_up import finish, take_over_settings
+from topologies.provision.lifecycle.bring_up import take_over_settings
 from topologies.provision.lifecycle.program_stacks import created_by_program
 from topologies.provision.lifecycle.recovery import (
     CREDENTIALS_TYPE,
@@ -33,7 +34,8 @@ from topologies.provision.lifecycle.recovery import (
     remove_unknown,
     volumes_of,
 )
-from topologies.provision.lifecycle.update_progress import run_update
+from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
+from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.servers.node_connections import Fleet
 from topologies.stack import kept
 from topologies.stack.lock import UPDATE
@@ -59,7 +61,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
     with stack.locks.hold(UPDATE):
         if home.exists():
             require_current_state(stack)
-            take_over_settings(stack, lambda line: print(f"down: {line}"))
+            take_over_settings(stack, _report)
             state = recover(stack, keeps_data=data == "keep")
             engines = open_engines(stack, state)
             if not state.engines:
@@ -69,10 +71,12 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
             if data == "keep":
                 _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
                 kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
-            code = run_update(home, ["destroy", "--yes", *options], lambda line: print(f"down: {line}", flush=True))
-            if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, {stack: None}):
-                code = ExitCode.OK
-            if finish(code, "down", stack.name) != ExitCode.OK or PREVIEW_ONLY in options:
+            again = f"`redis-topologies down --stack {stack}{' --data delete' if data == 'delete' else ''}`"
+            destroy = partial(run_update, home, ["destroy", "--yes", *options], _report, again)
+            code = _destroy(destroy, home, engines, {stack: None})
+            if code == ExitCode.INTERRUPTED:
+                _report(f"interrupted; {again} continues from here")
+            if code != ExitCode.OK or PREVIEW_ONLY in options:
                 return code
             if data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
                 print(f"down: deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
@@ -120,9 +124,9 @@ def _destroy_program(
             _require_files(stack, delete)
     if data == "keep":
         kept.keep(home)
-    code = home.run_in_terminal(["destroy", "--yes", *options])
-    if code == ExitCode.BROKEN and _is_down_but_for_networks(home.export(), engines, owners):
-        code = ExitCode.OK
+    code = _destroy(
+        partial(run_with_pulumi_output, home, ["destroy", "--yes", *options], "the same command"), home, engines, owners
+    )
     if code != ExitCode.OK or PREVIEW_ONLY in options:
         return code
     for stack, owner in owners.items():
@@ -130,6 +134,18 @@ def _destroy_program(
     if data == "delete" and not owners:
         print("down: no data volume of this program was found")
     return code
+
+
+def _destroy(
+    run: Callable[[], int], home: PulumiStack, engines: Sequence[docker.DockerClient], owners: Mapping[Stack, str | None]
+) -> int:
+    """Run `pulumi destroy`. A network that Docker refuses to remove does not count as a failure."""
+    try:
+        return run()
+    except ToolkitError:
+        if _is_down_but_for_networks(home.export(), engines, owners):
+            return ExitCode.OK
+        raise
 
 
 def remaining_networks(exported: Mapping[str, Any]) -> set[str]:
@@ -155,7 +171,7 @@ def _is_down_but_for_networks(
                     remove_network(client, network["Id"])
             except NetworkInUse as refusal:
                 refusals[network["Id"]] = refusal
-            except APIError:  # Pulumi has shown the same error
+            except APIError:  # the failure of Pulumi has the same reason
                 return False
     if not left or left != refusals.keys():
         return False
@@ -188,8 +204,9 @@ def _require_files(stack: Stack, give_up: str) -> None:
         return
     if temporary := temporary_primaries(access.inventory):
         raise UsageError(
-            f"an interrupted update has left {' and '.join(temporary)} as primary, whose data would be gone. Run `up` again "
-            f"first, which hands over to nodes that stay; or give the data up: {give_up}. Nothing was changed"
+            f"an interrupted update has left {' and '.join(temporary)} as primary, whose data would be gone. First run "
+            f"`redis-topologies up --stack {stack}`, which hands over to nodes that stay; or give the data up: `{give_up}`. "
+            "Nothing was changed"
         )
     with Fleet(access) as fleet:
         observation = look(fleet, access.inventory)
@@ -198,12 +215,12 @@ def _require_files(stack: Stack, give_up: str) -> None:
     if newer := newer_replicas(observation, access.inventory):
         raise UsageError(
             f"stack {stack} would start again with older data: {newer}. Promote a replica first: "
-            f"redis-topologies switchover --stack {stack} --accept-loss; or give the data up: {give_up}. Nothing was changed"
+            f"`redis-topologies switchover --stack {stack} --accept-loss`; or give the data up: `{give_up}`. Nothing was changed"
         )
     if lost := data_in_memory_only(observation) or _hidden_in_silence(Containers(access.inventory), observation):
         raise UsageError(
             f"stack {stack} cannot keep its data when it stops: {lost}. Make a backup first "
-            f"(redis-topologies backup create --stack {stack}), or give the data up: {give_up}. Nothing was changed"
+            f"(`redis-topologies backup create --stack {stack}`), or give the data up: `{give_up}`. Nothing was changed"
         )
 
 
@@ -238,10 +255,14 @@ def _handle_volumes(
         except NotFound:
             continue
         except APIError as error:
-            raise ToolkitError(f"the volume {name} cannot be deleted: {error.explanation or error}") from None
+            raise CheckFailed(f"the volume {name} cannot be deleted: {error.explanation or error}") from None
     if names:
         print(f"down: deleted the volumes {', '.join(names)}")
     if data == "delete":
         kept.forget(stack.home, stack.name)
         forget_engine(stack.name, owner or stack.owner)
     _end_migration(stack.name)
+
+
+def _report(line: str) -> None:
+    print(f"down: {line}", flush=True)

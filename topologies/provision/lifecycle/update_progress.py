@@ -2,14 +2,17 @@
 
 import logging
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import IO, Any
 from urllib.parse import quote
 
+from topologies.errors import CheckFailed, ExitCode, Unreachable
 from topologies.monitoring.shared_container import page_directions
 from topologies.progress import Report
+from topologies.provision.lifecycle.update_failure import Complaint, failure_of
 from topologies.pulumi_cli.events import Event, followed, parse_event
+from topologies.pulumi_cli.failure_log import combined, failure_log
 from topologies.pulumi_cli.provider_errors import provider_message
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.connection_variables import url_of
@@ -39,17 +42,48 @@ STEPS = {
     ("Monitoring", "create", BEGINS): "registering the stack for monitoring",
 }
 """Progress lines, by the kind of resource, Pulumi's operation and the event. The nodes report the rest themselves."""
-SUBJECTS = {"Container": "{name}: ", "Gate": "{name}: ", "Volume": "volume {name}: ", "Network": "network: "}
-"""The subject of an error, by kind of resource. Other resources name it in their own messages."""
+DOCKER_OBJECTS = {"Container": "{name}", "Volume": "volume {name}", "Network": "the network", "RemoteImage": "the image"}
+"""How an error names a resource of Pulumi's Docker provider, by its kind."""
 NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
 
 
-def run_update(home: PulumiStack, arguments: Sequence[str], report: Report, variables: Mapping[str, str] | None = None) -> int:
-    """Run `up`, `destroy` or `refresh` without questions; returns one of our exit codes. Problems go to stderr."""
+def run_update(
+    home: PulumiStack, arguments: Sequence[str], report: Report, again: str, variables: Mapping[str, str] | None = None
+) -> int:
+    """Run `up`, `destroy` or `refresh` without questions; returns OK or INTERRUPTED. Warnings go to stderr.
+
+    Raises the reason of a failure as one ToolkitError. `again` names the command with which the user continues after it.
+    """
     if asks_for_pulumi_output(arguments):
-        return home.run_in_terminal(arguments, variables)
-    with shown_progress(report, lambda text: print(text, file=sys.stderr, flush=True)) as events:
-        return home.run_in_terminal([*arguments, "--skip-preview", "--json"], variables, events)
+        return run_with_pulumi_output(home, arguments, again, variables)
+    complaints: list[Complaint] = []
+    with failure_log() as failures:
+        with shown_progress(report, _warn, complaints.append) as events:
+            variables = {**(variables or {}), **failures.variables}
+            code = home.run_in_terminal([*arguments, "--skip-preview", "--json"], variables, events)
+        if code not in (ExitCode.OK, ExitCode.INTERRUPTED):
+            raise failure_of(failures.read(), complaints, again)
+    for complaint in complaints if code == ExitCode.OK else ():
+        _warn(complaint.text)
+    return code
+
+
+def run_with_pulumi_output(
+    home: PulumiStack, arguments: Sequence[str], again: str, variables: Mapping[str, str] | None = None
+) -> int:
+    """Like `run_update`, but Pulumi shows its own output, and may ask questions."""
+    with failure_log() as failures:
+        code = home.run_in_terminal(arguments, {**(variables or {}), **failures.variables})
+        if code in (ExitCode.OK, ExitCode.INTERRUPTED):
+            return code
+        if recorded := failures.read():
+            raise combined(recorded)
+    kind = Unreachable if code == ExitCode.UNREACHABLE else CheckFailed
+    raise kind(f"Pulumi has stopped, for the reason above. When that is solved, {again} continues")
+
+
+def _warn(text: str) -> None:
+    print(text, file=sys.stderr, flush=True)
 
 
 def directions(stack: Stack) -> str:
@@ -68,17 +102,26 @@ def asks_for_pulumi_output(options: Sequence[str]) -> bool:
 
 
 @contextmanager
-def shown_progress(report: Report, report_problem: Report) -> Iterator[IO[str]]:
-    """A file for the stdout of `pulumi up --json`. Warnings, errors and whatever is not an event go to `report_problem`."""
+def shown_progress(report: Report, warn: Report, hold_back: Callable[[Complaint], None]) -> Iterator[IO[str]]:
+    """A file for the output of `pulumi up --json`. Errors, and lines that are not events, go to `hold_back`."""
 
     def show(line: str) -> None:
         event = parse_event(line)
         if event is None:
             if line.strip() and not line.startswith('{"'):  # a kill may cut off an event, with a password in it
-                report_problem(line)
+                log.info("%s", line)
+                hold_back(Complaint(line))
         elif text := describe(event):
             log.info("%s", text)
-            (report if event.get("diagnosticEvent", {}).get("severity", "info") == "info" else report_problem)(text)
+            diagnostic = event.get("diagnosticEvent", {})
+            severity = diagnostic.get("severity", "info")
+            if severity == "info":
+                report(text)
+            elif severity == "warning":
+                warn(f"warning: {text}")
+            else:
+                kind, name = _resource(diagnostic.get("urn") or "")
+                hold_back(Complaint(text, DOCKER_OBJECTS.get(kind, "").format(name=name) if severity == "error" else ""))
 
     with followed(show) as file:
         yield file
@@ -87,7 +130,7 @@ def shown_progress(report: Report, report_problem: Report) -> Iterator[IO[str]]:
 def describe(event: Event) -> str | None:
     """An event as text for the user; None when it is of no interest. Pure."""
     if diagnostic := event.get("diagnosticEvent"):
-        return _diagnostic(diagnostic)
+        return None if diagnostic.get("severity") == "debug" else provider_message(str(diagnostic["message"]).strip())
     if other := event.get("policyEvent") or event.get("stdoutEvent"):
         return str(other["message"]).strip()
     if summary := event.get("summaryEvent"):
@@ -99,16 +142,6 @@ def describe(event: Event) -> str | None:
         if (template := STEPS.get((kind, step["op"], moment))) and not _is_carrier(step):
             return template.format(name=name)
     return None
-
-
-def _diagnostic(diagnostic: Mapping[str, Any]) -> str | None:
-    severity, message = diagnostic.get("severity"), str(diagnostic["message"]).strip()
-    if severity == "debug" or not message:
-        return None
-    if severity not in ("warning", "error"):
-        return message
-    kind, name = _resource(diagnostic.get("urn") or "")
-    return f"{severity}: {SUBJECTS.get(kind, '').format(name=name)}{provider_message(message)}"
 
 
 def _resource(urn: str) -> tuple[str, str]:
