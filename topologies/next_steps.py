@@ -8,8 +8,7 @@ import shlex
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from topologies import PROGRAM
-
+PROGRAM = "redis-topologies"
 CONSENTS = re.compile(r"--accept-loss\b|--data[ =]delete\b|change\.accept_loss=true\b")
 """What a user must type before any command gives up data."""
 

@@ -39,7 +39,8 @@ class CredentialsProvider(_Provider):
     """Passwords by user; see `security/password_generations.py`. New users get a password, the others keep theirs.
 
     Inputs: `users`, and `rotation` with the generation and phase of each rotated password. A new resource starts from `kept`
-    (secret), the outputs of the destroyed one. `spec` and `generation` are only stored.
+    (secret), the outputs of the destroyed one. `spec` and `generation` are only stored. `own` and `given` (secret) describe the
+    passwords that the user has chosen.
 
     `check` also rejects unsafe updates: a change of `stack` or `docker_hosts` that would leave the data behind, an `agent_engine`
     that would start a second backup agent, and `settings` that would undo what another clone has deployed.
@@ -59,9 +60,9 @@ class CredentialsProvider(_Provider):
         return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        from topologies.security.password_generations import is_current  # noqa: PLC0415
+        from topologies.security.password_generations import has_changed  # noqa: PLC0415
 
-        return DiffResult(changes=not is_current(_news["users"], _news.get("rotation") or {}, _olds))
+        return DiffResult(changes=has_changed(_news, _olds))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
         return UpdateResult(outs=_credentials(_news, _olds))
@@ -76,10 +77,9 @@ def _load_early() -> None:
 
 
 def _credentials(props: dict[str, Any], known: dict[str, Any]) -> dict[str, Any]:
-    from topologies.security.password_generations import credentials  # noqa: PLC0415
+    from topologies.security.password_generations import outputs_for  # noqa: PLC0415
 
-    rotation = props.get("rotation") or {}
-    return {"users": props["users"], "rotation": rotation, **credentials(props["users"], rotation, known)}
+    return outputs_for(props, known)
 
 
 def _kept(props: dict[str, Any]) -> dict[str, Any]:

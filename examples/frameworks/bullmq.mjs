@@ -3,7 +3,7 @@ import { Queue, QueueEvents, Worker } from "bullmq";
 import { Cluster, Redis } from "ioredis";
 
 const urls = JSON.parse(process.argv[2]).map((url) => new URL(url));
-const login = { username: urls[0].username, password: urls[0].password, maxRetriesPerRequest: null };
+const login = { username: urls[0].username, password: decodeURIComponent(urls[0].password), maxRetriesPerRequest: null };
 const connect = () =>
     urls.length === 1
         ? new Redis({ host: urls[0].hostname, port: urls[0].port, ...login })

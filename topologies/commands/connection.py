@@ -1,6 +1,5 @@
 """Shows how applications connect to a running stack: for people, as a URL, as environment variables or as JSON."""
 
-import shlex
 from collections.abc import Mapping
 from typing import Annotated, Any
 from urllib.parse import quote
@@ -14,7 +13,7 @@ from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.user_names import APPLICATION_USER
-from topologies.stack.connection_variables import url_of, variables, with_login
+from topologies.stack.connection_variables import assignment, url_of, variables, with_login
 from topologies.stack.stack import Stack
 
 CLIENT_HINTS = {
@@ -28,7 +27,8 @@ CLIENT_HINTS = {
 def main(
     stack: StackOption,
     as_url: Annotated[bool, typer.Option("--url", help="Print only the URL, with the password.")] = False,
-    as_env: Annotated[bool, typer.Option("--env", help="Print NAME=value lines for a shell or --env-file.")] = False,
+    as_env: Annotated[bool, typer.Option("--env", help="Print NAME=value lines for a shell or Docker Compose.")] = False,
+    raw: Annotated[bool, typer.Option("--raw", help="With --env: never quote a value, for `docker run --env-file`.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print the stack output `connection`, with everything.")] = False,
     inside: Annotated[bool, typer.Option("--inside", help="For containers in the stack's network, not this machine.")] = False,
     user: Annotated[str, typer.Option(metavar="NAME", help="The user to log in as.")] = APPLICATION_USER,
@@ -36,13 +36,16 @@ def main(
     """Show how applications connect. Only --url, --env and --json print the password."""
     if as_url + as_env + as_json > 1:
         raise UsageError("--url, --env and --json are different formats; use one of them")
+    if raw and not as_env:
+        raise UsageError("--raw goes with --env only")
     connection, side = current_connection(stack, user), "inside" if inside else "host"
     if as_json:
         print_json(connection)
     elif as_url:
         print(url_of(connection, side))
     elif as_env:
-        print("\n".join(f"{name}={shlex.quote(value)}" for name, value in variables(connection, side).items()))
+        found = variables(connection, side)
+        print("\n".join(f"{name}={value}" if raw else assignment(name, value) for name, value in found.items()))
     else:
         make_console().print(summary(connection, side), soft_wrap=True)
 

@@ -11,7 +11,15 @@ from topologies.errors import ExitCode, InvalidInput, Unreachable, UsageError
 from topologies.health.observation import observe
 from topologies.hosts.state_guard import current_access
 from topologies.rotation.progress import is_unfinished
-from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
+from topologies.rotation.rotate_secrets import (
+    Begin,
+    all_of,
+    new_authority,
+    new_certificates,
+    new_passwords,
+    revoke_expired,
+    rotate,
+)
 from topologies.rotation.schedule import What, what_is_due
 from topologies.security.ca_folder import ca_folder
 from topologies.spec.durations import seconds_of
@@ -36,7 +44,7 @@ def main(
     """Replace the passwords, the certificates or the certificate authority of a stack.
 
     During a grace period both the old and the new password or authority work, so that applications can switch. If the command is
-    interrupted, run it again to resume.
+    interrupted, run it again to resume. To replace a password of your own, change it where the spec names it, and run `up`.
     """
     if if_due == (what is not None):
         raise UsageError("say what to replace, for example `passwords`, or use --if-due")
@@ -49,11 +57,16 @@ def main(
     grace_seconds = seconds_of(settings.grace) if grace is None else grace
     observation = observe(access)
     wanted: Sequence[What] = [what] if what else [*what_is_due(access.inventory, settings, observation)]
+
+    def report(line: str) -> None:
+        console.print(f"rotate: {line}")
+
+    has_revoked = if_due and revoke_expired(stack, report)
     if not wanted and not is_unfinished(stack.rotations(), access.inventory):
         if as_json:
             print_json({"stack": stack.name})
         else:
-            make_console().print("nothing is due")
+            make_console().print("done" if has_revoked else "nothing is due")
         return ExitCode.OK
     if silent := [node.name for node in observation.nodes if not node.reachable]:
         raise Unreachable(
@@ -70,10 +83,10 @@ def main(
         "certificates": partial(new_certificates, base=stack.project.folder),
         "ca": new_authority(grace_seconds),
     }
+    if what == "passwords" and not user and (own := access.inventory.own_password_users):
+        report(f"your own passwords stay as they are: {', '.join(own)}")
     try:
-        done = rotate(
-            stack, all_of([begins[one] for one in wanted]), lambda line: console.print(f"rotate: {line}"), wait=not if_due
-        )
+        done = rotate(stack, all_of([begins[one] for one in wanted]), report, wait=not if_due)
     except KeyboardInterrupt:
         console.print("rotate: interrupted; nobody is locked out, and the same command, or --if-due, continues")
         raise

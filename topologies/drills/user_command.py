@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any
+from urllib.parse import quote
 
 from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.verdict import Verdict
@@ -41,7 +42,8 @@ class UserCommand:
     timeout_seconds: float = 60.0
 
     def redacted(self, text: str) -> str:
-        return text.replace(self.connection["password"], "***")
+        password = self.connection["password"]
+        return text.replace(quote(password, safe=""), "***").replace(password, "***")
 
 
 def judge_command(exit_code: int, was_stopped: bool, saw_fault: bool, has_connected: bool) -> tuple[Verdict, str]:

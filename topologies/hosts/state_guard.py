@@ -13,7 +13,7 @@ from topologies.hosts.state_on_host import StateOnHost
 from topologies.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.pulumi_cli.state_file import revealed
-from topologies.security.password_generations import password_hash
+from topologies.security.password_hashes import password_hash
 from topologies.spec.fields.stack import HostSpec
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.deployed_spec import deployed_spec
@@ -22,7 +22,7 @@ from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE, read_recor
 from topologies.stack.program_project import SavedStack
 from topologies.stack.stack import DeployedAccess, Stack
 from topologies.stack.state_copy import StateCopy
-from topologies.stack.state_resources import State, outputs_of, own_resources, resources_in
+from topologies.stack.state_resources import State, inputs_of, outputs_of, own_resources, resources_in
 
 
 class OlderState(CheckFailed):
@@ -138,7 +138,9 @@ class StateGuard:
         if not outputs_of(resources, CONVERGENCE_TYPE):  # its passwords may not have reached the hosts yet
             return False
         passwords = revealed(outputs_of(resources, CREDENTIALS_TYPE)["passwords"])
-        return any(_is_revoked(user, password, hosts) for user, password in passwords.items())
+        # An own password is in the state before it reaches the hosts, so an interrupted update would look like an older one.
+        own = inputs_of(resources, CREDENTIALS_TYPE).get("own", {}).get("users", ())
+        return any(_is_revoked(user, password, hosts) for user, password in passwords.items() if user not in own)
 
     def _newest(self, hosts: Sequence[StateOnHost], copies: Sequence[StateCopy]) -> StateCopy:
         if copies and not self._has_revoked_passwords(hosts, self._home.decrypt(copies[-1].state) or {}):

@@ -4,6 +4,7 @@ import math
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, get_args
+from urllib.parse import quote
 
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
@@ -140,12 +141,13 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
     """
     password = passwords[APPLICATION_USER]
     user, name = "" if plan.spec.password_only_login else APPLICATION_USER, plan.spec.network.announce
+    user_info = f"{user}:{quote(password, safe='')}"
     leader = next((node for node in plan.data_nodes if node.name == primary), plan.primaries[0])
 
     def side(at: Any, scheme: str) -> dict[str, Any]:
         nodes = [list(at(node)) for node in plan.data_nodes]
         host, port = at(leader)
-        first = f"{scheme}://{user}:{password}@{host}:{port}/0"
+        first = f"{scheme}://{user_info}@{host}:{port}/0"
         if plan.spec.topology == "standalone":
             return {"url": first}
         if plan.spec.topology == "replication":
@@ -160,7 +162,7 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
 
     def sides(inside: Any, outside: Any, scheme: str) -> dict[str, Any]:
         """How to connect from containers in the stack's network, and from the host. Both reach what nodes announce elsewhere."""
-        within, login = _remap(plan, inside), f"{scheme}://{user}:{password}"
+        within, login = _remap(plan, inside), f"{scheme}://{user_info}"
         return {
             "inside": side(inside, scheme) | _endpoint_urls(plan, login, True) | ({"address_remap": within} if within else {}),
             "host": side(outside, scheme)

@@ -3,6 +3,7 @@
 import hashlib
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Unpack
 
 import pulumi
@@ -13,10 +14,17 @@ from topologies.plan.nodes import Plan
 from topologies.provision.program import Instance, prepare_spec, problems_in_sentences, require_this_engine
 from topologies.provision.resources.as_deployed import spec_as_deployed
 from topologies.provision.resources.continuity import with_continuity
+from topologies.provision.resources.own_passwords import Arguments, own_password_inputs
 from topologies.provision.resources.owner import lasting_owner
 from topologies.provision.resources.running_program import running_settings
 from topologies.provision.resources.topology import Topology
-from topologies.spec.arguments import ClusterTopologyArgs, ReplicationTopologyArgs, SentinelTopologyArgs, StandaloneTopologyArgs
+from topologies.spec.arguments import (
+    ClusterTopologyArgs,
+    PasswordSourceArgs,
+    ReplicationTopologyArgs,
+    SentinelTopologyArgs,
+    StandaloneTopologyArgs,
+)
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
 from topologies.stack.deployed_spec import describe_edits, edited_fields
@@ -25,6 +33,9 @@ from topologies.stack.stack_config import PROJECT
 
 LONGEST_NAME = 40
 DIGEST_LENGTH = 6
+
+Passwords = Mapping[str, PasswordSourceArgs | pulumi.Input[str]]
+"""Own passwords by user: where to read each one, as in a spec, or the password itself, usually as a secret `Output`."""
 
 _declared: dict[str, Plan] = {}
 """Plans of this program by stack: stacks that are created together must not take the same addresses."""
@@ -35,11 +46,14 @@ class _Declared(Topology):
 
     stack: str
 
-    def __init__(self, topology: str, name: str, fields: Mapping[str, Any], opts: pulumi.ResourceOptions | None) -> None:
+    def __init__(
+        self, topology: str, name: str, fields: Mapping[str, Any], passwords: Passwords, opts: pulumi.ResourceOptions | None
+    ) -> None:
         with problems_in_sentences():
             project, pulumi_stack = pulumi.get_project(), pulumi.get_stack()
             self.stack = stack_name(project, pulumi_stack, name)
-            data = {"topology": topology, **plain(name, fields)}
+            sources, arguments = split_passwords(name, passwords)
+            data = {"topology": topology, **plain(name, {**fields, "passwords": sources or None})}
             overrides = parse_overrides(running_settings(PROJECT).get(overrides_key(self.stack)), self.stack)
             spec = spec_from_data(data, f"{topology.capitalize()}({name!r})", self.stack, overrides)
             tell_spec(self.stack, spec)
@@ -48,12 +62,13 @@ class _Declared(Topology):
             deployed = spec_as_deployed(self.stack)
             if deployed and (edits := edited_fields(deployed, spec)):
                 pulumi.log.warn(describe_edits(self.stack, edits))
+            own_passwords = own_password_inputs(self.stack, deployed or spec, arguments)
             others = tuple(plan for stack, plan in _declared.items() if stack != self.stack)
             with lasting_owner(self.stack, f"{pulumi.get_organization()}/{project}/{pulumi_stack}/{name}") as owner:
                 instance = Instance(self.stack, owner, f"{name}-", others)
                 args = with_continuity(prepare_spec(deployed or spec, instance, is_deployed=deployed is not None))
         _declared[self.stack] = args.plan
-        super().__init__(name, args, opts)
+        super().__init__(name, replace(args, passwords=own_passwords), opts)
         provider = None if args.plan.spec.hosts else self.get_provider("docker:index/container:Container")
         if isinstance(provider, docker.Provider):
             provider.host.apply(lambda address: require_engine_of_provider(address, name))
@@ -62,29 +77,57 @@ class _Declared(Topology):
 class Standalone(_Declared):
     """One node."""
 
-    def __init__(self, name: str, opts: pulumi.ResourceOptions | None = None, **spec: Unpack[StandaloneTopologyArgs]) -> None:
-        super().__init__("standalone", name, spec, opts)
+    def __init__(
+        self,
+        name: str,
+        opts: pulumi.ResourceOptions | None = None,
+        *,
+        passwords: Passwords | None = None,
+        **spec: Unpack[StandaloneTopologyArgs],
+    ) -> None:
+        super().__init__("standalone", name, spec, passwords or {}, opts)
 
 
 class Replication(_Declared):
     """A primary and its replicas, without automatic failover; a switchover promotes a replica."""
 
-    def __init__(self, name: str, opts: pulumi.ResourceOptions | None = None, **spec: Unpack[ReplicationTopologyArgs]) -> None:
-        super().__init__("replication", name, spec, opts)
+    def __init__(
+        self,
+        name: str,
+        opts: pulumi.ResourceOptions | None = None,
+        *,
+        passwords: Passwords | None = None,
+        **spec: Unpack[ReplicationTopologyArgs],
+    ) -> None:
+        super().__init__("replication", name, spec, passwords or {}, opts)
 
 
 class Sentinel(_Declared):
     """A primary and its replicas, with automatic failover by sentinels."""
 
-    def __init__(self, name: str, opts: pulumi.ResourceOptions | None = None, **spec: Unpack[SentinelTopologyArgs]) -> None:
-        super().__init__("sentinel", name, spec, opts)
+    def __init__(
+        self,
+        name: str,
+        opts: pulumi.ResourceOptions | None = None,
+        *,
+        passwords: Passwords | None = None,
+        **spec: Unpack[SentinelTopologyArgs],
+    ) -> None:
+        super().__init__("sentinel", name, spec, passwords or {}, opts)
 
 
 class Cluster(_Declared):
     """Shards that share 16,384 slots, each a primary and its replicas, with automatic failover."""
 
-    def __init__(self, name: str, opts: pulumi.ResourceOptions | None = None, **spec: Unpack[ClusterTopologyArgs]) -> None:
-        super().__init__("cluster", name, spec, opts)
+    def __init__(
+        self,
+        name: str,
+        opts: pulumi.ResourceOptions | None = None,
+        *,
+        passwords: Passwords | None = None,
+        **spec: Unpack[ClusterTopologyArgs],
+    ) -> None:
+        super().__init__("cluster", name, spec, passwords or {}, opts)
 
 
 def require_engine_of_provider(address: str | None, name: str) -> None:
@@ -101,6 +144,14 @@ def stack_name(project: str, pulumi_stack: str, name: str) -> str:
         return full
     digest = hashlib.sha256(full.encode()).hexdigest()[:DIGEST_LENGTH]
     return f"{plain_name[: LONGEST_NAME - DIGEST_LENGTH - 1].rstrip('-')}-{digest}".lstrip("-")
+
+
+def split_passwords(name: str, passwords: Passwords) -> tuple[dict[str, Any], Arguments]:
+    """The section `passwords` of the spec, and the passwords that were given directly, which a spec must not hold."""
+    if not isinstance(passwords, Mapping):
+        raise InvalidInput(f'passwords of {name} must be a mapping by user; write passwords={{"app": PASSWORD}}')
+    arguments = {user: value for user, value in passwords.items() if value is not None and not isinstance(value, Mapping)}
+    return {user: {"argument": True} if user in arguments else value for user, value in passwords.items()}, arguments
 
 
 def plain(name: str, fields: Mapping[str, Any]) -> dict[str, Any]:

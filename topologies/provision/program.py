@@ -42,6 +42,7 @@ from topologies.provision.preflight.node_places import Placement, missing_hosts,
 from topologies.provision.preflight.replacement_order import joining_problem, replaced_containers, replacement_order
 from topologies.provision.resources.as_deployed import receivers_as_deployed, spec_as_deployed
 from topologies.provision.resources.continuity import begin_generation, with_continuity
+from topologies.provision.resources.own_passwords import own_password_inputs
 from topologies.provision.resources.owner import lasting_owner
 from topologies.provision.resources.present_ulimits import with_declared_ulimits
 from topologies.provision.resources.provider_engine import bind_to_engine, warn_about_proxy
@@ -134,8 +135,10 @@ def prepare(stack: str, settings: dict[str, str]) -> TopologyArgs:
     """The plan of a stack by its configuration, and what exists of it; raises ToolkitError like `prepare_spec`."""
     deployed = spec_as_deployed(stack)
     spec = deployed or SpecProject(running_home().workspace.folder).stack(stack).spec_by(settings)
+    passwords = own_password_inputs(stack, spec)
     with lasting_owner(stack, stack, settings.get(OWNER_KEY)) as owner:
-        return prepare_spec(spec, Instance(stack, owner), is_deployed=deployed is not None)
+        args = prepare_spec(spec, Instance(stack, owner), is_deployed=deployed is not None)
+    return dataclasses.replace(args, passwords=passwords)
 
 
 def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> TopologyArgs:

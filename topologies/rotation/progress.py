@@ -12,19 +12,39 @@ from topologies.stack.inventory import Inventory
 
 def is_unfinished(rotations: Rotations, inventory: Inventory) -> bool:
     """Whether a phase is left, or the last one is in the configuration, but was never carried out."""
-    old_password = any(login.also_valid for user, login in inventory.logins.items() if user in rotations.passwords)
+    old_password = any(
+        login.generation == rotations.passwords[user].generation if login.expires else login.also_valid
+        for user, login in inventory.logins.items()
+        if user in rotations.passwords
+    )
     old_authority = rotations.ca is not None and not inventory.declared.tls.ca and inventory.ca.count(PEM_END) > 1
     return rotations.unfinished or old_password or old_authority
 
 
 def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Iterator[str]:
     """Until when applications have to take the new `connection`, and whether somebody has to continue the rotation."""
+    yield from _own_deadlines(inventory, now)
     if not is_unfinished(rotations, inventory):
         return
     yield from deadlines(rotations, now)
     if not rotations.waiting or (rotations.ends and rotations.ends <= now):
         command = f"redis-topologies rotate --stack {inventory.stack} --if-due"
         yield f"a rotation is not finished; unless one is running, continue it: `{command}`"
+
+
+def expired_passwords(inventory: Inventory, now: datetime) -> list[str]:
+    """The users with an old password that an own password has replaced, and that the next update revokes."""
+    return [user for user, login in inventory.logins.items() if any(moment <= now for moment in login.expires.values())]
+
+
+def _own_deadlines(inventory: Inventory, now: datetime) -> Iterator[str]:
+    expired = expired_passwords(inventory, now)
+    for user, login in inventory.logins.items():
+        if user in expired:
+            command = f"redis-topologies rotate --stack {inventory.stack} --if-due"
+            yield f"an old password of {user} is still valid after its grace period; `{command}` revokes it"
+        elif login.expires:
+            yield f"the old password of {user} is valid until {_time(max(login.expires.values()))}"
 
 
 def deadlines(rotations: Rotations, now: datetime) -> Iterator[str]:

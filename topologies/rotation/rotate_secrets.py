@@ -6,13 +6,13 @@ there: with this command, or with any `pulumi up` for the phase that was interru
 
 import time
 from collections.abc import Callable, Iterable, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from topologies.errors import CheckFailed, UsageError
 from topologies.hosts.update_stack import update_stack
 from topologies.progress import Report
-from topologies.rotation.progress import deadlines
+from topologies.rotation.progress import deadlines, expired_passwords
 from topologies.security.ca_folder import CA_KEY, ca_folder
 from topologies.security.rotation_phases import Rotation, Rotations
 from topologies.servers.tls_handshake import PEM_END
@@ -27,9 +27,10 @@ Begin = Callable[[Rotations, Inventory], Rotations]
 
 
 def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
-    """A new password for `users` (none: for everybody).
+    """A new password for `users`; without any, for all whose passwords are generated.
 
-    Users who have two valid passwords already get no third one: their rotation goes on. Raises UsageError for an unknown user.
+    Users who have two valid passwords already get no third one: their rotation goes on. For a named user with an own password,
+    the grace period of the old one is shortened. Raises UsageError for an unknown user, and if there is no such old password.
     """
 
     def begin(rotations: Rotations, inventory: Inventory) -> Rotations:
@@ -37,8 +38,11 @@ def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
         if unknown := [user for user in users if user not in known]:
             raise UsageError(f"stack {inventory.stack} has no user {unknown[0]!r}; its users are {', '.join(known)}")
         begun = dict(rotations.passwords)
-        for user in users or known:
+        for user in users or [user for user in known if user not in inventory.own_password_users]:
             before, login = begun.get(user), inventory.logins.get(user, Login())
+            if user in inventory.own_password_users:
+                begun[user] = _end_of_grace(user, inventory, grace_seconds)
+                continue
             if before and before.generation < login.generation:  # another clone has rotated since
                 before = None
             if before is None and login.also_valid:  # the configuration was lost
@@ -49,6 +53,32 @@ def new_passwords(users: Sequence[str], grace_seconds: float) -> Begin:
         return rotations.model_copy(update={"passwords": begun})
 
     return begin
+
+
+def _end_of_grace(user: str, inventory: Inventory, grace_seconds: float) -> Rotation:
+    """The rest of the change that `up` began when it read another own password."""
+    login = inventory.logins.get(user, Login())
+    if not login.also_valid:
+        raise UsageError(
+            f"the password of {user} is your own, and comes from {inventory.declared.passwords[user]}; change it there, then run "
+            f"`redis-topologies up --stack {inventory.stack}`"
+        )
+    wanted = datetime.now(UTC) + timedelta(seconds=grace_seconds)
+    return Rotation(generation=login.generation, phase="use", ends=min(wanted, max(login.expires.values(), default=wanted)))
+
+
+def revoke_expired(stack: Stack, report: Report) -> bool:
+    """Revoke the old passwords that own ones have replaced, if their grace period has ended. Returns whether there were any."""
+    if not (users := expired_passwords(stack.access().inventory, now := datetime.now(UTC))):
+        return False
+    update_stack(stack)
+    if left := expired_passwords(stack.access().inventory, now):
+        raise CheckFailed(
+            f"`pulumi up` of stack {stack} succeeded, but did not revoke the old password of {', '.join(left)}; run "
+            f"`redis-topologies up --stack {stack}`"
+        )
+    report(f"revoked the old password of {', '.join(users)}")
+    return True
 
 
 def new_certificates(rotations: Rotations, inventory: Inventory, base: Path = Path()) -> Rotations:

@@ -29,7 +29,8 @@ def what_is_due(inventory: Inventory, settings: RotationSettings, observation: O
 
 
 def _issued(inventory: Inventory) -> Iterator[float]:
-    for user in inventory.users["data"]:
+    """When each generated password was made. The age of own passwords is the user's business."""
+    for user in inventory.users["data"].keys() - inventory.own_password_users:
         issued = inventory.logins.get(user, Login()).issued
         yield datetime.fromisoformat(issued).timestamp() if issued else 0
 

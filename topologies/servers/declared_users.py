@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.security.password_hashes import KEY_USER, server_hashes
 from topologies.servers.acl_users import User, declared_user, live_user, may_stay_connected, only_rotated, user_problems
 from topologies.servers.closed_for_restore import closed_for, users_while_closed
 from topologies.servers.node_connections import Command, Link, Refused, title_of
@@ -15,14 +16,17 @@ from topologies.stack.inventory import Access, NodeEntry
 def users_for(node: NodeEntry, access: Access, is_closed: bool) -> dict[str, User]:
     """The users that a server should have, by name; no applications while it is closed for a restore."""
     rules = access.inventory.users.get("sentinel" if node.is_sentinel else "data", {})
-    logins = access.inventory.logins
+    also_valid = {user: _hashes(login.also_valid, user, access) for user, login in access.inventory.logins.items()}
     declared = {
-        user: declared_user(access.credentials.password(user), words, logins[user].also_valid if user in logins else ())
-        for user, words in rules.items()
+        user: declared_user(access.credentials.password(user), words, also_valid.get(user, ())) for user, words in rules.items()
     }
     if access.inventory.has_password_only_login:
         declared[DEFAULT_USER] = declared[APPLICATION_USER]
     return users_while_closed(declared) if is_closed else declared
+
+
+def _hashes(listed: frozenset[str], user: str, access: Access) -> list[str]:
+    return server_hashes(listed, user, access.credentials.password(KEY_USER))
 
 
 def _present_users_for(link: Link, access: Access) -> dict[str, User]:
@@ -67,14 +71,14 @@ def user_changes(link: Link, access: Access, wanted: Mapping[str, User]) -> tupl
         return {}, list(locking)
     if DEFAULT_USER in problems and _is_replaying(link):
         raise Unreachable(f"{link.node.name} is loading its data, which needs the user {DEFAULT_USER} as it is")
-    logins = access.inventory.logins
-    if APPLICATION_USER in logins:
-        logins = {**logins, DEFAULT_USER: logins[APPLICATION_USER]}
+    retired = {user: _hashes(login.retired, user, access) for user, login in access.inventory.logins.items()}
+    if APPLICATION_USER in retired:
+        retired[DEFAULT_USER] = retired[APPLICATION_USER]
     rotated = {
         name
         for name in problems
-        if name in wanted and name in live and name in logins
-        if only_rotated(live[name], wanted[name], logins[name].retired, categories)
+        if name in wanted and name in live and name in retired
+        if only_rotated(live[name], wanted[name], retired[name], categories)
     }
     commands: list[Command] = [_rotate(name, live[name], wanted[name]) for name in rotated]
     others = [name for name in problems if name not in rotated]

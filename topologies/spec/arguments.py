@@ -272,6 +272,19 @@ class NetworkArgs(TypedDict, total=False):
     outside Docker need no address map"""
 
 
+class PasswordSourceArgs(TypedDict, total=False):
+    """Where `up` reads the password of one user. Give one of these fields."""
+
+    file: str | None
+    """a file whose only line is the password"""
+    env: str | None
+    """the name of an environment variable"""
+    config: str | None
+    """a secret in Pulumi's configuration, for example `shop:redis-password`"""
+    argument: bool
+    """set by a component that gets the password as an argument, such as an `Output`"""
+
+
 class RdbArgs(TypedDict, total=False):
     save: Sequence[Sequence[int]]
     """save points as [seconds, changes]: a snapshot is taken after that time if there were that many changes"""
@@ -408,11 +421,11 @@ class CommonArgs(TypedDict, total=False):
     password_only_login: bool
     """also accept the password of `app` without a user name, as in `redis://:PASSWORD@host`"""
     users: Mapping[str, str]
-    """further users by name, with rights in Redis's ACL syntax; passwords are generated. Quote the rules, because YAML gives
-    `&`, `%` and `*` another meaning. Most clients need `+@connection`, and those of a cluster also `+cluster|slots
-    +cluster|shards`. Under Sentinel, these users may ask the sentinels for the primary. Name their channels there: sentinels
-    believe every message on `__sentinel__:hello`, so rules that may publish on it get a warning and fail `verify`. `up`
-    adds, changes and removes users without a restart, and `drift` reports changes by hand"""
+    """further users by name, with rights in Redis's ACL syntax. Quote the rules, because YAML gives `&`, `%` and `*` another
+    meaning. Most clients need `+@connection`, and those of a cluster also `+cluster|slots +cluster|shards`. Under Sentinel,
+    these users may ask the sentinels for the primary. Name their channels there: sentinels believe every message on
+    `__sentinel__:hello`, so rules that may publish on it get a warning and fail `verify`. `up` adds, changes and removes
+    users without a restart, and `drift` reports changes by hand"""
     parameters: Mapping[str, bool | int | float | str]
     """further server parameters for every data node, by their names and in the syntax of redis.conf. They are checked
     against the engine version, with a warning if it is not on record. Those that belong to a field or to the toolkit

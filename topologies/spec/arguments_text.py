@@ -15,6 +15,8 @@ ONLY_IN: Mapping[str, tuple[str, ...]] = {
     "replication": ("replication", "sentinel", "cluster"),
 }
 """Top-level fields that apply to some topologies only."""
+OF_THE_COMPONENT = ("topology", "passwords")
+"""Fields that the components declare themselves: one is their class, and the other takes Pulumi's outputs, too."""
 HEADER = '''"""The fields of a spec as typed arguments. Written by `python -m topologies.spec.schema`; do not edit."""
 
 # fmt: off
@@ -28,7 +30,7 @@ SIMPLE = {"string": "str", "integer": "int", "number": "float", "boolean": "bool
 def arguments_text(schema: Mapping[str, Any]) -> str:
     """The module with one TypedDict per section, and one per topology."""
     sections = {_class_name(name): section for name, section in schema["$defs"].items()}
-    fields = {name: field for name, field in schema["properties"].items() if name != "topology"}
+    fields = {name: field for name, field in schema["properties"].items() if name not in OF_THE_COMPONENT}
     common = {name: field for name, field in fields.items() if name not in ONLY_IN}
     parts = [HEADER, *(_typed_dict(name, "TypedDict", section) for name, section in _by_use(sections))]
     parts.append(_typed_dict("CommonArgs", "TypedDict", {"description": "Arguments of every topology.", "properties": common}))

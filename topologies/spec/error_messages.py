@@ -31,6 +31,10 @@ _SINGLE_VALUES = {
     "parameters": ("but a server parameter has a single value", "write text, a number, true or false"),
     "users": ("but must be the ACL rules of that user", 'write for example "~report:* +@read +@connection"'),
 }
+_PASSWORD_SOURCE = (
+    "but must name one place where the password is, because a spec holds no secret",
+    "write for example passwords: {app: {file: app.password}}, or {env: NAME} or {config: NAMESPACE:NAME} for a user",
+)
 _KEY = "[key]"
 """Last part of an error's location when it is about the name of a field, not its value."""
 _NOT_OURS = "default_factory_not_called"
@@ -104,7 +108,10 @@ def explain(errors: Iterable[ErrorDetails], data: Mapping[str, Any]) -> tuple[Sp
     for error in errors:
         if error["type"] == _NOT_OURS:
             continue
-        finding = _explain(error, data)
+        if error["loc"][:1] == ("passwords",) and len(error["loc"]) <= 2:  # the value may be the password itself
+            finding = SpecFinding(path_of(error["loc"]), HIDDEN, *_PASSWORD_SOURCE)
+        else:
+            finding = _explain(error, data)
         found.setdefault(finding.path, finding)
     return tuple(found.values())
 

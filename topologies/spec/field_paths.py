@@ -15,7 +15,7 @@ from topologies.spec.fields.stack import Spec
 FREE_SECTIONS = ("parameters", "users")
 """Sections whose keys are not fields of the spec: names of server parameters, names of users."""
 
-NAMED_SECTIONS = ("hosts",)
+NAMED_SECTIONS = ("hosts", "passwords")
 """Sections with entries that all have the same fields, each under a name that the user gives it."""
 ANY_NAME = "NAME"
 

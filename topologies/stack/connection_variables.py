@@ -1,5 +1,7 @@
 """The stack output `connection` as a URL and as environment variables. Pure."""
 
+import re
+import shlex
 from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote, urlsplit
@@ -43,6 +45,16 @@ def variables(connection: Mapping[str, Any], side: str) -> dict[str, str]:
         return found | {"REDIS_SENTINELS": _joined(addresses["sentinels"]), "REDIS_SENTINEL_SERVICE": addresses["service"]}
     nodes = addresses.get("startup_nodes") or addresses.get("nodes")
     return found | {"REDIS_NODES": _joined(nodes)} if nodes else found
+
+
+def assignment(name: str, value: str) -> str:
+    """One line that a shell and Docker Compose read alike. Only a value with special characters gets quotes."""
+    if name.endswith("_URL"):
+        value = value.replace("~", "%7E")  # the only character of our URLs that a shell may expand
+    if "'" not in value and "\\" not in value:
+        return f"{name}={shlex.quote(value)}"
+    # Compose cannot read the shell's spelling of ' between single quotes, and takes a backslash there for an escape.
+    return '{}="{}"'.format(name, re.sub(r'[\\"$`]', r"\\\g<0>", value))
 
 
 def _login(user: str, password: str) -> str:

@@ -4,6 +4,7 @@
 """
 
 from collections.abc import Collection, Mapping
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError, field_validator
@@ -111,16 +112,18 @@ class ClusterSettings(_Frozen):
 
 
 class Login(_Frozen):
-    """What may be known of a user's passwords. They are given as SHA-256 hashes, as servers show them.
+    """Non-secret metadata of a user's passwords. `security/password_hashes.py` explains the form of the hashes.
 
-    `generation` counts them, and the newest was `issued` at that moment (ISO 8601). Servers accept those in `also_valid` beside
-    the one in `credentials`; `retired` are the last ones that they accepted before.
+    `generation` counts the passwords, and the newest was `issued` at that moment (ISO 8601). Servers accept those in `also_valid`
+    beside the one in `credentials`; `retired` are the last ones that were revoked. `expires` has, by generation, the end of the
+    grace period of each password that an own password has replaced.
     """
 
     generation: int = 1
     issued: str = ""
     also_valid: frozenset[str] = frozenset()
     retired: frozenset[str] = frozenset()
+    expires: dict[str, datetime] = {}
 
 
 class Inventory(_Frozen):
@@ -211,6 +214,11 @@ class Inventory(_Frozen):
     @property
     def has_password_only_login(self) -> bool:
         return bool(self.spec.get("password_only_login"))
+
+    @property
+    def own_password_users(self) -> tuple[str, ...]:
+        """The users whose password comes from the spec's `passwords`, and is never generated."""
+        return tuple(self.spec.get("passwords") or ())
 
     @property
     def helper_host(self) -> str:

@@ -187,6 +187,8 @@ class SpecStack(Stack):
         if not self.project.is_built_in:
             return load_spec(file, _overrides(settings), self.project.root)
         spec = load_spec(file, _overrides(settings), file.parent)
+        sources = {user: source.relative_to(file.parent) for user, source in spec.passwords.items()}
+        spec = spec.model_copy(update={"passwords": sources}) if sources else spec
         if spec.standby_of:  # Pulumi runs in another folder
             spec = spec.model_copy(update={"standby_of": spec.standby_of.relative_to(file.parent)})
         if spec.tls.ca:

@@ -5,6 +5,7 @@ the engine's own client in a container of the same image.
 """
 
 import os
+import shlex
 import subprocess
 from collections.abc import Callable, Iterator
 from typing import Any, cast
@@ -84,7 +85,7 @@ def inside(inventory: Inventory, password: str, script: str) -> subprocess.Compl
     )
     command = run_command(container, inventory.engine_address(inventory.helper_host))
     text = (
-        f"REDISCLI_AUTH={password}; VALKEYCLI_AUTH=$REDISCLI_AUTH; export REDISCLI_AUTH VALKEYCLI_AUTH; {CLIENT}\n"
+        f"REDISCLI_AUTH={shlex.quote(password)}; VALKEYCLI_AUTH=$REDISCLI_AUTH; export REDISCLI_AUTH VALKEYCLI_AUTH; {CLIENT}\n"
         f"tls='{f'--tls --cacert {TEMPORARY}/ca.crt' if inventory.tls else ''}'\n"
         f"printf '%s' '{inventory.ca}' > {TEMPORARY}/ca.crt\n{script}\n"
     )

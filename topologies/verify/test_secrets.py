@@ -1,29 +1,39 @@
 """Secrets"""
 
 import json
+from urllib.parse import quote
 
 import docker
 
 from topologies.stack.inventory import Access
 from topologies.verify.subject import LABEL, SHORT_LIVED, Subject
 
+SHORTEST_SEARCHED = 16
+"""A shorter password, which only a user can have chosen, may be a word that stands in a log or a label by chance."""
+
 
 def passwords(access: Access) -> dict[str, str]:
     return {user: access.credentials.password(user) for user in access.credentials.passwords}
 
 
+def spellings(password: str) -> set[str]:
+    """A password as it is, in JSON and in a URL."""
+    return {password, json.dumps(password)[1:-1], quote(password, safe="")}
+
+
 def found_in(text: str, access: Access) -> list[str]:
     """Secrets that stand in the text: users whose password it has, and private keys."""
+    searched = {user: password for user, password in passwords(access).items() if len(password) >= SHORTEST_SEARCHED}
     return [
-        *(user for user, password in passwords(access).items() if password in text),
+        *(user for user, password in searched.items() if any(form in text for form in spellings(password))),
         *(["a private key"] if "PRIVATE KEY-" in text else []),
     ]
 
 
 def test_every_user_has_a_long_password_of_its_own(access: Access) -> None:
-    known = passwords(access)
-    assert min(len(password) for password in known.values()) >= 32
-    assert len(set(known.values())) == len(known)
+    generated = [password for user, password in passwords(access).items() if user not in access.inventory.own_password_users]
+    assert min(map(len, generated)) >= 32, "`redis-topologies rotate passwords` replaces a password that was once your own"
+    assert len(set(generated)) == len(generated)
 
 
 def test_docker_inspect_shows_no_secret_of_any_container_of_the_stack(

@@ -7,7 +7,7 @@ from celery.contrib.testing.worker import start_worker
 from measure import measure
 from patience import connection, login, sentinels, to
 
-user = f"{connection['username']}:{quote(connection['password'])}"
+user = f"{connection['username']}:{quote(connection['password'], safe='')}"
 url = ";".join(f"sentinel://{user}@{host}:{port}/0" for host, port in sentinels)
 options = {"master_name": to["service"], "sentinel_kwargs": login, "socket_timeout": 5, "retry_on_timeout": True}
 

@@ -123,7 +123,7 @@ class Rotate(Fault):
 
 
 class RotatePasswords(Rotate):
-    """New passwords for all users."""
+    """New passwords for all users whose passwords are generated."""
 
     name: ClassVar[str] = "rotate-passwords"
 
@@ -183,7 +183,9 @@ class RotateAuthority(RotateCertificates):
 
 
 def _can_log_in(access: Access, node: NodeEntry) -> bool:
-    client = node_client(access, node, APPLICATION_USER)
+    """Try the password of `app`. An own password is not rotated, so that of `monitor` then takes its place."""
+    user = "monitor" if APPLICATION_USER in access.inventory.own_password_users else APPLICATION_USER
+    client = node_client(access, node, user)
     try:
         return bool(client.ping())
     except redis.AuthenticationError:

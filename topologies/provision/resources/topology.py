@@ -36,8 +36,10 @@ from topologies.provision.resources.config_volume import config_files, digest
 from topologies.provision.resources.docker_hosts import HostResources, delayed, host_resources, stack_network
 from topologies.provision.resources.endpoint import endpoint_containers
 from topologies.provision.resources.node_resources import container_revision, data_volume, node_container
+from topologies.provision.resources.own_passwords import announce_grace
 from topologies.provision.resources.primary import published_primary
 from topologies.security.acl_rules import user_names
+from topologies.security.password_generations import with_server_hashes
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.servers.tls_handshake import fingerprint
 from topologies.spec.fields.monitoring import MonitoringSettings
@@ -135,7 +137,8 @@ class TopologyArgs:
     count. `rotations` are past and ongoing password and certificate rotations. `absent` are unreachable Docker hosts. `present`
     has the nodes' current addresses where they differ from the plan (existing_nodes.py). `agent_engine` is where a multi-host
     stack's backup agent runs. `has_kept_data`: a data volume has been used before. `generation` is this update's
-    (`stack/generation.py`). `receivers` replace those of a spec whose secrets are masked.
+    (`stack/generation.py`). `receivers` replace those of a spec whose secrets are masked. `passwords` are the
+    inputs from `own_passwords.py`.
 
     `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the `kept_secrets`.
     """
@@ -155,6 +158,7 @@ class TopologyArgs:
     kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
     generation: str = ""
     receivers: MonitoringSettings | None = None
+    passwords: Mapping[str, Any] = field(default_factory=dict, repr=False)
     with_ulimits: frozenset[str] = frozenset()
     """Nodes and endpoints whose containers have the declared ulimits."""
 
@@ -271,7 +275,10 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     # Fingerprints are public, although derived from a secret.
     shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
     files = pulumi.Output.all(passwords, ca, certificates, logins).apply(
-        lambda known: stack_files(plan, known[0], NodeCertificates(known[1], known[2]), known[3]) | endpoint_files(plan)
+        lambda known: (
+            stack_files(plan, known[0], NodeCertificates(known[1], known[2]), with_server_hashes(known[3], known[0]))
+            | endpoint_files(plan)
+        )
     )
     of_agent, beside_nodes = _agent_files(plan, passwords, ca)
     all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
@@ -376,9 +383,11 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
             "spec": args.generation and plan.spec.model_dump_json(),
             "generation": args.generation,
             "kept": args.kept("passwords", "valid", "logins"),
+            **args.passwords,
         },
         pulumi.ResourceOptions(parent=parent, additional_secret_outputs=["passwords", "valid"]),
     )
+    credentials.logins.apply(partial(announce_grace, plan.stack))
     if (settings := args.settings) and not pulumi.runtime.is_dry_run():
         # Once this resource exists, the state has the settings.
         credentials.id.apply(lambda _id: StackConfig(plan.stack, Path.cwd()).note_base(settings.values))

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, Rights, allowed_commands, may_publish, read_rules
-from topologies.spec.field_paths import near
+from topologies.spec.field_paths import listed, near
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
 from topologies.spec.server_commands import known_commands
@@ -27,9 +27,21 @@ def users(spec: Spec) -> Iterator[SpecFinding]:
             yield from _rules(spec, f"users.{name}", rules)
 
 
+def passwords(spec: Spec) -> Iterator[SpecFinding]:
+    for name in spec.passwords:
+        if name in SERVICE_USERS:
+            yield refuse(f"passwords.{name}", NO_VALUE, "is for a user of the toolkit, whose password is generated", "remove it")
+        elif name == DEFAULT_USER:
+            remedy = f"name the password for {APPLICATION_USER}, and set password_only_login: true"
+            yield refuse(f"passwords.{name}", NO_VALUE, f"is for a user that shares the password of {APPLICATION_USER}", remedy)
+        elif name not in (APPLICATION_USER, *spec.users):
+            remedy = f"use {listed((APPLICATION_USER, *spec.users))}, or add the user to `users`"
+            yield refuse(f"passwords.{name}", NO_VALUE, "is not for a user of this stack", remedy, "users")
+
+
 def _rules(spec: Spec, path: str, rules: str) -> Iterator[SpecFinding]:
     if _LOGIN.search(rules):
-        reason = "but says who can log in, and every user gets a generated password"
+        reason = "but says who can log in, and every user gets a generated password or the one that `passwords` names"
         yield refuse(path, HIDDEN, reason, "leave out on, off, reset, nopass and passwords")
         return
     if _QUOTES.search(rules):
@@ -58,7 +70,7 @@ def _unknown_words(rights: Rights, known: Mapping[str, frozenset[str]], engine: 
             yield f"but {word} is not an ACL rule", EXAMPLE
     if not known:
         return
-    commands = {name for listed in known.values() for name in listed}
+    commands = {name for names in known.values() for name in names}
     commands |= {name.partition("|")[0] for name in commands}
     for rule in rights.commands:
         name = rule[1:]

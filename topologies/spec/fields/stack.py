@@ -13,6 +13,7 @@ from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLoca
 from topologies.spec.fields.endpoint import EndpointSettings
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.monitoring import MonitoringSettings
+from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.rotation import RotationSettings
 from topologies.spec.fields.standby import StandbyOf
 from topologies.spec.fields.tls import Tls, TlsSettings
@@ -342,11 +343,16 @@ class Spec(_Model):
     )
     users: dict[str, str] = Field(
         default_factory=dict,
-        description="further users by name, with rights in Redis's ACL syntax; passwords are generated. Quote the rules, "
+        description="further users by name, with rights in Redis's ACL syntax. Quote the rules, "
         "because YAML gives `&`, `%` and `*` another meaning. Most clients need `+@connection`, and those of a cluster also "
         "`+cluster|slots +cluster|shards`. Under Sentinel, these users may ask the sentinels for the primary. Name their "
         "channels there: sentinels believe every message on `__sentinel__:hello`, so rules that may publish on it get a warning "
         "and fail `verify`. `up` adds, changes and removes users without a restart, and `drift` reports changes by hand",
+    )
+    passwords: dict[str, PasswordSource] = Field(
+        default_factory=dict,
+        description="where `up` reads your own passwords for `app` and your `users`, by user. A changed password leaves the old "
+        "one valid for `rotation.grace`; default: generated passwords",
     )
     parameters: dict[str, ParameterValue] = Field(
         default_factory=dict,
