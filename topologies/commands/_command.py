@@ -26,6 +26,7 @@ from topologies.commands._output import print_json as print_json  # noqa: PLC041
 from topologies.commands._output import tolerate_any_locale
 from topologies.commands._vocabulary import hide_former_spellings
 from topologies.errors import ExitCode, ToolkitError
+from topologies.hangup import leave_terminal
 from topologies.hosts.docker_context import use_docker_context
 from topologies.next_steps import advice_in
 from topologies.paths import state_folder
@@ -136,6 +137,7 @@ def _interrupt(number: int, _frame: FrameType | None) -> None:
     """SIGTERM and a closed terminal end a script like Ctrl-C, so that it cleans up."""
     if number == signal.SIGHUP:
         signal.signal(number, signal.SIG_IGN)  # SIGHUP comes twice: from the shell, and when the shell exits
+        leave_terminal()
     raise KeyboardInterrupt
 
 
