@@ -282,10 +282,11 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     )
     of_agent, beside_nodes = _agent_files(plan, passwords, ca)
     all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
+    declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
     # The carrier's labels record this update's target for the next one, so a refused update must not replace it.
     guards = [credentials] if args.existing else []
-    configurations = [config_files(plan, name, host, all_files, parent, guards) for name, host in hosts.items()]
-    declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
+    stored = {next(iter(hosts)): declared}  # one copy in the state is enough
+    configurations = [config_files(plan, name, host, all_files, parent, guards, stored.get(name)) for name, host in hosts.items()]
     # Once for all gates: `Output.all` makes an output of every single value in it.
     stack = pulumi.Output.all(inventory=declared, credentials=passwords, surge=_surge(plan), image=plan.image)
     return _Foundation(
