@@ -129,13 +129,14 @@ def _await_sound(fleet: Fleet, access: Access, observation: Observation, report:
     looping = LoopingReplicas(fleet, inventory, report)
     while problems := _what_is_left(fleet, access, observation):
         if failed := looping.check(observation):
-            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}")
+            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}\n{_ways_out(observation, inventory)}")
         now = time.monotonic()
         if is_copying(observation):
             quiet_since = now
         if now - quiet_since > SOUND_SECONDS:
             listed = "\n".join(f"  - {problem}" for problem in problems)
-            raise CheckFailed(f"stack {inventory.stack} has its declared shape, but not everything works:\n{listed}")
+            ways = _ways_out(observation, inventory)
+            raise CheckFailed(f"stack {inventory.stack} has its declared shape, but not everything works:\n{listed}\n{ways}")
         _pause(now - quiet_since)
         observation = look(fleet, inventory)
     return observation
@@ -194,7 +195,7 @@ def reach_shape(
         if now - started > (max(limit, BUSY_SECONDS) if is_copying(observation) and seconds is None else limit):
             raise _timed_out(observation, inventory, step, refusals, now - started)
         if failed := silent_nodes.check(observation, ignored=away) or looping.check(observation):
-            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}")
+            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}\n{_ways_out(observation, inventory)}")
         _pause(now - started)
 
 
@@ -243,5 +244,13 @@ def _timed_out(
     parts = [f"stack {inventory.stack} did not reach its declared shape within {seconds:.0f} s; last state: {judged.line}"]
     parts += [f"  - still waiting for {text}" for text in awaited]
     parts += [f"  - {refusal}" for refusal in refusals]
+    parts.append(_ways_out(observation, inventory))
     missing = any(not node.reachable for node in observation.nodes)
     return (Unreachable if missing else CheckFailed)("\n".join(parts))
+
+
+def _ways_out(observation: Observation, inventory: Inventory) -> str:
+    """The commands that show why a stack does not converge."""
+    silent = next((node.name for node in observation.nodes if not node.reachable), None)
+    log = f", and `redis-topologies logs {silent} --stack {inventory.stack}` the log of {silent}" if silent else ""
+    return f"`redis-topologies status --stack {inventory.stack}` shows each problem with the command that helps{log}"

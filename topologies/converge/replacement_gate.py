@@ -21,6 +21,7 @@ from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
+from topologies.stack.consent import consent_command
 from topologies.stack.inventory import Access, NodeEntry
 
 
@@ -38,7 +39,13 @@ def await_turn(
     be waiting for its replacement. A node that `moves` starts on another host without data, and joins at the next gate. Nodes
     that are `leaving` are still part of the stack: they leave after the last replacement. Only those of an interrupted update may
     have left already.
+
+    A node whose container does not run is replaced at once: the stack does without it already, and may be waiting for it.
     """
+    is_stopped = not _is_running(Containers(access.inventory), name)
+    if is_stopped and not moves:
+        report(f"{name} is replaced now; it does not run")
+        return
     if surge:
         temporary = {node.name for node in surge.existing(Containers(access.inventory))}  # they are added below
         leaving = [node for node in leaving if node.name not in temporary]
@@ -61,7 +68,8 @@ def await_turn(
     containers = Containers(inventory)
     with Fleet(access) as fleet:
         if moves or (inventory.topology == "cluster" and switch_encryption(access, fleet, report)):
-            reach_shape(fleet, access, report, gone=gone)  # until all know each other's new ports
+            away = [name] if is_stopped and inventory.replicas else []  # without replicas, its volume has the only copy
+            reach_shape(fleet, access, report, gone=gone, away=away)  # until all know each other's new ports
         observation, problem = await_settled(fleet, containers, report, problem_of, taken=name)
         if problem is None and not inventory.replicas:
             observation = save_changes(fleet, inventory, observation, [name])
@@ -74,9 +82,15 @@ def await_turn(
     silent = [node for node in inventory.nodes if node.name != name and not observation.of(node.name).reachable]
     why = "".join(f"\n{observation.of(node.name).problem}; {containers.last_words(node)}" for node in silent)
     raise CheckFailed(
-        f"{name} was not replaced, and neither were the nodes after it, because {problem}; they run as before. Fix that, or set "
-        f"back what you changed, then `up` again: it goes on from here{why}"
+        f"{name} was not replaced, and neither were the nodes after it, because {problem}; they run as before.{why}\n"
+        f"`redis-topologies status --stack {inventory.stack}` shows what helps. Fix that, or set back what you changed; then "
+        f"`redis-topologies up --stack {inventory.stack}` continues from here"
     )
+
+
+def _is_running(containers: Containers, name: str) -> bool:
+    found = containers.inspect(containers.inventory.node(name))
+    return found is not None and found["State"]["Status"] in ("running", "paused")
 
 
 def unknown_loss(containers: Containers, name: str) -> str | None:
@@ -89,8 +103,7 @@ def unknown_loss(containers: Containers, name: str) -> str | None:
         return None
     return (
         f"{name} runs but does not answer, and would lose what it has in memory alone, because it writes no append-only file and "
-        f"has no replica. Look why it does not answer, or give that up: "
-        f"redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
+        f"has no replica. Look why it does not answer, or give that up: {consent_command(inventory.stack)}"
     )
 
 

@@ -8,14 +8,23 @@ from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shards
 from topologies.health.verdict import node_health
 from topologies.plan.stop_order import stop_order
+from topologies.stack.consent import consent_command
 from topologies.stack.inventory import Inventory
+
+CONSEQUENCES = {
+    "unreachable": ("incomplete view", "cluster fail"),
+    "link down": ("incomplete view",),
+    "blank": ("incomplete view",),
+}
+"""By the health of a node: the health that it causes in others. Sentinels miss it, and a cluster misses its slots."""
 
 
 def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, leaving: Collection[str] = ()) -> str | None:
     """Why `name` must not be stopped at this moment; None when it may.
 
     A healthy node may stop only while the whole stack is as declared: then every primary has its replicas in sync, and no second
-    node of a shard and no second sentinel is missing. A node that does not work may stop when all others do.
+    node of a shard and no second sentinel is missing. A node that does not work may stop when all others do. What
+    they suffer from its absence does not count, because only its restart can cure that.
 
     Nodes that are `leaving` the stack may be without a task already.
     """
@@ -28,7 +37,8 @@ def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, le
         for node in inventory.nodes
         if node.name not in leaving and (health := node_health(observation, inventory, node.name)) != "ok"
     }
-    others = [f"{other} is {health}" for other, health in unhealthy.items() if other != name]
+    excused = CONSEQUENCES.get(unhealthy.get(name, "ok"), ())
+    others = [f"{other} is {health}" for other, health in unhealthy.items() if other != name and health not in excused]
     if others:
         return "; ".join(others)
     return None if name in unhealthy else problems[0].text
@@ -43,7 +53,7 @@ def data_loss(observation: Observation, inventory: Inventory, name: str) -> str 
     has_other_copy = state.follows_other_site if state.is_standby else inventory.replicas
     if has_other_copy or accepts_loss(inventory):
         return None
-    accept = f"give them up: redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
+    accept = f"give them up: {consent_command(inventory.stack)}"
     if keys := _keys_in_memory_only(state):
         return (
             f"{name} has to stop, and would lose its {keys:,} keys, because it writes none to disk (persistence.policy) "

@@ -35,12 +35,14 @@ class Engine:
     """Containers of nodes: all exist, and those called in `temporary` are temporary replicas."""
 
     temporary: Collection[str] = ()
+    stopped: Collection[str] = ()
 
     def __init__(self, inventory: Inventory) -> None:
         self.inventory = inventory
 
     def inspect(self, node: Any) -> dict[str, Any]:
-        return {"Config": {"Labels": {TEMPORARY_REPLICA: "yes"} if node.name in self.temporary else {}}}
+        labels = {TEMPORARY_REPLICA: "yes"} if node.name in self.temporary else {}
+        return {"Config": {"Labels": labels}, "State": {"Status": "exited" if node.name in self.stopped else "running"}}
 
     def last_words(self, _: Any) -> str:
         return "nothing"
@@ -158,3 +160,13 @@ def test_replicas_and_sentinels_that_have_left_already_are_in_nobodys_way(found:
     states["node-2"] = NodeState("node-2", info=server(PRIMARY))
     with pytest.raises(CheckFailed, match="node-1 was not replaced"):
         gate("node-1", declared, larger, states)
+
+
+def test_a_stopped_node_is_replaced_however_the_others_fare(gate: Gate, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Two nodes that cannot start would otherwise wait for each other."""
+    inventory = inventory_of("sentinel")
+    states = {name: state for name, state in watched(inventory).items() if name not in ("node-2", "node-3")}
+    with pytest.raises(CheckFailed, match="node-3 is unreachable"):
+        gate("node-2", inventory, inventory, states)
+    monkeypatch.setattr(Engine, "stopped", ("node-2", "node-3"))
+    assert gate("node-2", inventory, inventory, states) == []

@@ -86,6 +86,22 @@ def test_a_sentinel_that_still_sees_a_peer_as_down_holds_the_next_one_up() -> No
     assert unsafe_to_stop(observed(SENTINEL, states), SENTINEL, "sentinel-2") == "sentinel-1 is incomplete view"
 
 
+@pytest.mark.parametrize("name", ["node-2", "sentinel-3"])
+def test_a_node_does_not_wait_for_sentinels_that_miss_this_very_node(name: str) -> None:
+    states = watched(SENTINEL) | {entry.name: sentinel(SENTINEL, entry.name, down=(name,)) for entry in SENTINEL.sentinels}
+    del states[name]
+    assert unsafe_to_stop(observed(SENTINEL, states), SENTINEL, name) is None
+    assert "sentinel-1 is incomplete view" in str(unsafe_to_stop(observed(SENTINEL, states), SENTINEL, "node-3"))
+
+
+def test_a_node_does_not_wait_for_a_cluster_that_misses_its_slots() -> None:
+    inventory = inventory_of("cluster", replicas=0)
+    states = {name: replace(state, cluster=replace(state.cluster, state_ok=False)) for name, state in formed(inventory).items()}
+    del states["node-1-1"]
+    assert unsafe_to_stop(observed(inventory, states), inventory, "node-1-1") is None
+    assert "node-3-1 is cluster fail" in str(unsafe_to_stop(observed(inventory, states), inventory, "node-2-1"))
+
+
 def test_nodes_that_are_down_come_first_then_replicas_then_primaries() -> None:
     states = formed(CLUSTER, {2: "node-2-2"})
     left = {node.name for node in CLUSTER.data_nodes}
