@@ -17,6 +17,7 @@ from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, 
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.pulumi_cli.failure_log import record
 from topologies.pulumi_cli.provider_errors import use_plain_errors
+from topologies.stack.consent import has_consent
 
 if TYPE_CHECKING:
     from topologies.converge.leaving_nodes import Change
@@ -201,6 +202,7 @@ class ConvergenceProvider(_Provider):
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
         watched = ("inventory", "credentials", "revisions", "pulumi_stack")
         changed = any(_olds.get(name) != _news.get(name) for name in watched) or bool((_olds.get("standing") or {}).get("absent"))
+        changed = changed or has_consent(_news["inventory"]["stack"])
         return DiffResult(changes=changed or bool(_olds.get("drift")) or _is_unfinished(_news) or _has_problems(_news))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
@@ -364,7 +366,7 @@ def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
     return Change(
         leaving=tuple(NodeEntry.model_validate(entry) for entry in standing.get("leaving", ())),
         rebalance=any(count not in (None, _shards(news)) for count in (standing.get("shards"), _shards(olds))),
-        accept_loss=bool(news["inventory"]["spec"].get("change", {}).get("accept_loss")),
+        accept_loss=bool(_with_consent(news["inventory"])["spec"].get("change", {}).get("accept_loss")),
         is_other_trust=_trusted_by_sentinels(olds) not in ("", news["inventory"].get("ca", "")),
     )
 
@@ -438,7 +440,16 @@ def _surge(props: dict[str, Any]) -> "Surge | None":
 def _access(props: dict[str, Any]) -> "Access":
     from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
 
-    return Access(inventory=Inventory.model_validate(props["inventory"]), credentials=Credentials.of(props["credentials"]))
+    inventory = Inventory.model_validate(_with_consent(props["inventory"]))
+    return Access(inventory=inventory, credentials=Credentials.of(props["credentials"]))
+
+
+def _with_consent(inventory: dict[str, Any]) -> dict[str, Any]:
+    """The inventory with `change.accept_loss` set, if the user has run `up --accept-loss`. The state keeps it without."""
+    if not has_consent(inventory["stack"]):
+        return inventory
+    spec = inventory["spec"]
+    return {**inventory, "spec": {**spec, "change": {**spec.get("change", {}), "accept_loss": True}}}
 
 
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:

@@ -12,6 +12,7 @@ from topologies.errors import UsageError
 from topologies.hosts.engine_affinity import on_its_engine
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
+from topologies.stack import consent
 from topologies.stack.find_project import project_for_files
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.stack_config import SPEC_KEY
@@ -28,6 +29,9 @@ def main(
         typer.Option("--set", metavar="PATH=VALUE", help="Override a field of the spec, also for later updates. Repeatable."),
     ] = None,
     unset: Annotated[list[str] | None, typer.Option(metavar="PATH", help="Remove such an override. Repeatable.")] = None,
+    accept_loss: Annotated[
+        bool, typer.Option("--accept-loss", help="Go on even if data or a quorum could be lost. For this update only.")
+    ] = False,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask before nodes or users are removed.")] = False,
 ) -> int:
     """Create a stack from the spec in FILE, or bring it to what is declared. Other options go to `pulumi up`.
@@ -39,12 +43,12 @@ def main(
     refuse_secrets(changes, stack)
     file, options = spec_argument(take_verbose(context.args))
     options += ["--yes"] if yes else []
-    if file:
-        target = stack_of_file(project_for_files(project_options(context)), file, stack)
-        return bring_up(on_its_engine(target), options, changes, Path(file).resolve(), may_switch_file=stack is not None)
-    project = project_of(context, stack)
+    project = project_for_files(project_options(context)) if file else project_of(context, stack)
     if isinstance(project, ProgramProject):
-        return bring_up_program(project, options, stack, changes)
-    if SPEC_KEY in changes:
+        return bring_up_program(project, options, stack, changes, accept_loss)
+    if SPEC_KEY in changes and not file:
         raise UsageError("name another spec as an argument: `redis-topologies up FILE --stack NAME`")
-    return bring_up(on_its_engine(project.stack(stack)), options, changes)
+    target = on_its_engine(stack_of_file(project, file, stack) if file else project.stack(stack))
+    if accept_loss:
+        target.home.variables[consent.VARIABLE] = target.name
+    return bring_up(target, options, changes, Path(file).resolve() if file else None, may_switch_file=stack is not None)

@@ -15,6 +15,7 @@ from topologies.hosts.revival import Attachment, networks_of, revive
 from topologies.hosts.stack_engines import StackEngines
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, LoginRefused, Refused
+from topologies.stack.consent import consent_command
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 CONTINUE = "if grep -qs '^State:.T' /proc/[0-9]*/status; then kill -CONT -1; echo continued; fi"
@@ -96,7 +97,7 @@ def _restart(fleet: Fleet, inventory: Inventory, node: NodeEntry, report: Report
         raise CheckFailed(
             f"{node.name} locks the user admin out, and a restart would lose its keys, because it writes none to disk "
             "(persistence.policy). Log in as a user who may administer it and run ACL LOAD, or give its keys up: "
-            f"redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
+            f"{consent_command(inventory.stack)}"
         )
     report(f"{node.name} locks the user admin out, and restarts with its declared users")
     containers = Containers(inventory)

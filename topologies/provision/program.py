@@ -56,6 +56,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_OCTET
 from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
+from topologies.stack.consent import consent_command, has_consent
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE, Locks
 from topologies.stack.spec_project import SpecProject
@@ -400,11 +401,9 @@ def _refuse(stack: str, reasons: tuple[str, ...]) -> None:
 
 def _announce(plan: Plan, change: "ChangePreview") -> None:
     """Describe a change of topology; raises PlanRefused when it must not be made."""
-    losses = () if plan.spec.change.accept_loss else change.losses
-    override = (
-        (f"to continue all the same: `redis-topologies up --stack {plan.stack} --set change.accept_loss=true`",) if losses else ()
-    )
+    losses = () if plan.spec.change.accept_loss or has_consent(plan.stack) else change.losses
+    override = (f"to continue all the same: {consent_command(plan.stack)}",) if losses else ()
     _refuse(plan.stack, (*change.problems, *losses, *override))
     for line in change.losses:
-        pulumi.log.warn(f"change.accept_loss: {line}")
+        pulumi.log.warn(f"accepted: {line}")
     pulumi.log.info("\n  ".join((f"stack {plan.stack} changes online; no data node is replaced for it:", *change.lines)))

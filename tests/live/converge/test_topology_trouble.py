@@ -273,7 +273,7 @@ def test_a_primary_without_a_synced_successor_leaves_only_when_that_is_accepted(
     replica.close()
     stack.write_spec({"topology": "standalone", **SMALL})
     told = "node-2 is primary and would leave without a synced successor: node-1 has no connection to it"
-    stack.preview().failed().says(told, f"redis-topologies up --stack {stack.name} --set change.accept_loss=true")
+    stack.preview().failed().says(told, f"redis-topologies up --stack {stack.name} --accept-loss")
     stack.up().failed().says(told)
     assert len(data_containers(stack)) == 2
     stack.configure(**{"change.accept_loss": "true"})

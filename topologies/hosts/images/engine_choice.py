@@ -23,6 +23,7 @@ from topologies.spec.field_paths import listed
 from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import search_notes
+from topologies.stack.consent import consent_command, has_consent
 
 
 @dataclass(frozen=True)
@@ -50,7 +51,7 @@ def with_engine(
     modules = settled_modules(declared.modules, image, facts, former)
     engine = declared.with_fields(name=facts.name, version=facts.release.version, image=image, modules=modules)
     _require_user(engine, facts)
-    if former and not spec.change.accept_loss:
+    if former and not (spec.change.accept_loss or has_consent(stack)):
         _require_former_modules(stack, former, modules)
     settled = spec.model_copy(update={"engine": engine})
     for note in (*notes(declared, engine, facts), *search_notes(settled)):
@@ -115,7 +116,7 @@ def _require_former_modules(stack: str, former: FormerEngine, modules: Sequence[
     if gone := [_file(module) for module in former.modules if _file(module) not in map(_file, modules)]:
         raise InvalidInput(
             f"stack {stack} has run with {', '.join(gone)}, and a server does not load data that an absent module has written, "
-            "often not even an empty snapshot; keep it in engine.modules. If it stores nothing, set change.accept_loss"
+            f"often not even an empty snapshot; keep it in engine.modules. If it stores nothing: {consent_command(stack)}"
         )
 
 

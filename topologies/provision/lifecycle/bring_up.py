@@ -16,6 +16,7 @@ from topologies.provision.lifecycle.recovery import (
     require_same_machines,
 )
 from topologies.provision.lifecycle.removals import may_go_on
+from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
 from topologies.provision.lifecycle.update_hosts import (
     clean_former_places,
     clean_newcomers,
@@ -60,6 +61,7 @@ def bring_up(
         if not spec.hosts:
             use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
+        undo = undo_advice(stack, changes)
         with stack.home.deriving_key():
             _configure(stack, changes)
         if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
@@ -74,7 +76,8 @@ def bring_up(
         again = f"`redis-topologies up --stack {stack}`"
         variables = ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None
         try:
-            code = run_update(stack.home, arguments, _report, again, variables)
+            with with_advice(undo):
+                code = run_update(stack.home, arguments, _report, again, variables)
         finally:
             StateGuard.of(stack).save()  # the program cannot save the copy after Ctrl-C, or with ONE_STATE_WRITE
         if code == ExitCode.INTERRUPTED:

@@ -13,6 +13,7 @@ from topologies.hosts.engine_affinity import follow_stacks
 from topologies.hosts.state_guard import StateGuard
 from topologies.provision.lifecycle.healing import finish_healing, heal
 from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state, remove_unknown
+from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
 from topologies.provision.lifecycle.update_hosts import (
     clean_former_places,
     clean_newcomers,
@@ -23,6 +24,7 @@ from topologies.provision.lifecycle.update_progress import directions, run_with_
 from topologies.pulumi_cli.processes import end_orphaned_plugins
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
+from topologies.stack import consent
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.lock import UPDATE
 from topologies.stack.pending_edits import program_options
@@ -34,11 +36,16 @@ OTHER_STACK = ("-s", "-C", "--cwd")
 
 
 def bring_up_program(
-    project: ProgramProject, options: Sequence[str] = (), name: str | None = None, changes: Changes | None = None
+    project: ProgramProject,
+    options: Sequence[str] = (),
+    name: str | None = None,
+    changes: Changes | None = None,
+    accept_loss: bool = False,
 ) -> int:
     """Run `pulumi up` with `options`; returns one of our exit codes. Without a terminal, nothing is asked.
 
-    `changes` override fields of the stack `name` from now on. Raises Busy while another process changes one of the stacks.
+    `changes` override fields of the stack `name` from now on. `accept_loss` is for that stack, or without a name for all.
+    Raises Busy while another process changes one of the stacks, and the reason if the update fails.
     """
     home = project.home
     owners = {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
@@ -46,14 +53,18 @@ def bring_up_program(
     if owners:
         home.unlock()
     target = _named_stack(project, name, owners) if changes or (name and owners) else None
+    if accept_loss:
+        home.variables[consent.VARIABLE] = target.name if target else name or consent.ALL_STACKS
     with ExitStack() as locks:
         for stack, owner in owners.items():
             locks.enter_context(project.by_full_name(stack).locks.hold(UPDATE))
             home.release_stale_locks(stack)
             StateGuard.of(project.by_full_name(stack), owner).require_current()
+        undo = undo_advice(target, changes) if target and changes else ""
         if target and changes:
             _override(target, changes)
-        code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
+        with with_advice(undo):
+            code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
     if code == ExitCode.OK and not any(option.startswith((*OTHER_STACK, "--json", "-j")) for option in options):
         _report_addresses(project)
     return code

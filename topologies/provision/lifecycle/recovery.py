@@ -37,6 +37,7 @@ from topologies.stack.absent_hosts import (
     provider_of,
     resources_on,
 )
+from topologies.stack.consent import consent_command, has_consent
 from topologies.stack.stack import Stack
 
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"
@@ -268,7 +269,7 @@ def remove_unknown(
 
 def _accepts_loss(stack: Stack) -> bool:
     try:
-        return stack.spec().change.accept_loss
+        return has_consent(stack.name, stack.home.variables) or stack.spec().change.accept_loss
     except (InvalidInput, Unreachable):  # no spec, or a program's stack that never came up
         return False
 
@@ -279,7 +280,7 @@ def _require_files(stack: Stack, nodes: Mapping[StackObject, docker.DockerClient
     if losses:
         raise CheckFailed(
             f"Pulumi's state does not know running nodes of stack {stack}, and data would be lost with them: {'; '.join(losses)}"
-            ". Nothing was removed. Bring the state back, or give the data up: `change.accept_loss: true` in the spec"
+            f". Nothing was removed. Bring the state back, or give the data up: {consent_command(stack.name)}"
         )
 
 
