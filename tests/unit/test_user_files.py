@@ -1,11 +1,14 @@
 """Files that users name give the same result, whichever editor or shell has written them."""
 
+import io
 import json
+import sys
 
 import pytest
 
 from tests.unit.backup.test_private_ca import CERTIFICATE
 from tests.unit.security.company import issued
+from topologies.commands.backup import passphrase
 from topologies.commands.drill import read_origin
 from topologies.commands.migrate import LoginFiles, _login
 from topologies.drills.definition import CATALOGUE, find, read
@@ -16,6 +19,7 @@ from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.program_state import read_outputs
 from topologies.standby.source import read_source
+from topologies.user_files import read_piped_text
 
 BUNDLE = f"# Főtanúsítvány\n{CERTIFICATE}"
 
@@ -54,6 +58,26 @@ def test_the_authority_of_a_stack(saved, tmp_path):
     saved("ca.crt", root.pem)
     saved("ca.key", root.key_pem()).chmod(0o600)
     assert read_ca_folder(tmp_path, {"node-1": ["127.0.0.1"]}).authority.certificates == root.pem
+
+
+def pipe(monkeypatch, content):
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(content), encoding="utf-8", newline="\n"))
+
+
+def test_a_piped_secret(saved, monkeypatch):
+    pipe(monkeypatch, saved("key", "first líne\nsecond\n").read_bytes())
+    assert read_piped_text() == "first líne\nsecond\n"
+
+
+def test_a_piped_passphrase(saved, monkeypatch):
+    pipe(monkeypatch, saved("phrase", " correct hörse \nanother line\n").read_bytes())
+    assert passphrase(twice=True) == " correct hörse "
+
+
+def test_piped_bytes_that_are_no_text_are_refused(monkeypatch):
+    pipe(monkeypatch, b"\xe9\n")
+    with pytest.raises(InvalidInput, match="standard input is not text"):
+        read_piped_text()
 
 
 def test_saved_outputs(saved):

@@ -49,7 +49,7 @@ from topologies.progress import Report
 from topologies.servers.replies import format_slots
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
-from topologies.user_files import read_user_text
+from topologies.user_files import read_piped_text, read_user_text
 
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]
@@ -163,7 +163,7 @@ def secret_command(
 ) -> None:
     """Store a secret that the repository needs; its value is read from standard input."""
     backups = backups_of(stack_of(context, stack))
-    is_former_kept = run_job(backups, protocol.StoreSecret(name, sys.stdin.read()))
+    is_former_kept = run_job(backups, protocol.StoreSecret(name, read_piped_text()))
     make_console().print(f"stored {name} for the backups of stack {backups.stack}")
     if is_former_kept:
         make_console().print("the former one is kept, because backups that were made with it need it: see docs/guide/backup.md")
@@ -336,7 +336,7 @@ def _read_key(file: Path) -> str:
 def passphrase(twice: bool) -> str:
     """Prompt for the passphrase on a terminal; otherwise read one line of standard input."""
     if not sys.stdin.isatty():
-        return sys.stdin.readline().rstrip("\n")
+        return read_piped_text(first_line=True)
     given = getpass.getpass("passphrase: ")
     if twice and getpass.getpass("again: ") != given:
         raise UsageError("the two passphrases differ; nothing was exported")

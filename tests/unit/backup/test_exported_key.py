@@ -33,6 +33,14 @@ def exported(tmp_path: Path) -> str:
     return export_key(one, ExportKey(PHRASE))
 
 
+@pytest.mark.parametrize("as_piped", ["\ufeff{}", "{}\r", "\ufeff{}\r"])
+def test_a_key_of_an_earlier_release_opens_without_the_mark_of_its_passphrase_file(as_piped, tmp_path):
+    one, other = session(tmp_path / "first"), session(tmp_path / "second")
+    one.home.store_secret("password", "the password")
+    import_key(other, ImportKey(export_key(one, ExportKey(as_piped.format(PHRASE))), PHRASE, replace=False))
+    assert other.home.password() == "the password"
+
+
 def test_a_key_brings_all_secrets_to_another_machine_and_shows_none_of_them(exported: str, tmp_path: Path) -> None:
     other = session(tmp_path / "second")
     assert import_key(other, ImportKey(exported, PHRASE, replace=False)).stack == "shop"

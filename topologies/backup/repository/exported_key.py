@@ -1,9 +1,11 @@
 """The exported key, with which the backups of a stack can be read without this machine."""
 
 import hashlib
+import itertools
 import json
 import subprocess
 import time
+from contextlib import suppress
 from typing import Any
 
 from topologies.backup.job.job_context import JobContext
@@ -13,6 +15,7 @@ from topologies.errors import InvalidInput, ToolkitError
 
 KEY_VERSION = 1
 KEY_ROUNDS = "600000"
+BYTE_ORDER_MARK = "\ufeff"
 CIPHER = ("openssl", "enc", "-aes-256-cbc", "-pbkdf2", "-iter", KEY_ROUNDS, "-a", "-pass", "env:PASSPHRASE")
 """Plain OpenSSL, so that the key can be read without this toolkit (docs/guide/backup.md)."""
 
@@ -39,13 +42,11 @@ def export_key(job: JobContext, request: ExportKey) -> str:
 
 
 def import_key(job: JobContext, request: ImportKey) -> KeyOrigin:
-    """Store what `export_key` wrote. Raises InvalidInput for a wrong passphrase or a damaged key, or if there is another
-    password."""
-    try:
-        content = json.loads(_openssl(("-d",), request.key, request.passphrase))
-        checksum = content.pop("sha256")
-    except (ToolkitError, ValueError, KeyError, TypeError, AttributeError):
-        raise InvalidInput("the key cannot be opened: the passphrase is wrong, or the file is damaged") from None
+    """Store the secrets of an exported key.
+
+    Raises InvalidInput for a wrong passphrase or a damaged key, and if the stack has another repository password.
+    """
+    content, checksum = _opened(request.key, request.passphrase)
     if checksum != _checksum(content) or content.get("version") != KEY_VERSION:
         raise InvalidInput("the content of the key is damaged, or from another release")
     with job.home.lock("import"):
@@ -65,6 +66,18 @@ def import_key(job: JobContext, request: ImportKey) -> KeyOrigin:
                 home.store_secret(name, content["secrets"][name])
         home.note(exported=time.time())
     return KeyOrigin(content["stack"], content["repository"], content.get("ca"))
+
+
+def _opened(key: str, passphrase: str) -> tuple[dict[str, Any], str]:
+    """The content of a key, and its checksum.
+
+    Releases up to 0.4 took the byte-order mark and the carriage return of a piped file for part of the passphrase.
+    """
+    for mark, end in itertools.product(("", BYTE_ORDER_MARK), ("", "\r")):
+        with suppress(ToolkitError, ValueError, KeyError, TypeError, AttributeError):
+            content = json.loads(_openssl(("-d",), key, f"{mark}{passphrase}{end}"))
+            return content, content.pop("sha256")
+    raise InvalidInput("the key cannot be opened: the passphrase is wrong, or the file is damaged")
 
 
 def _checksum(content: dict[str, Any]) -> str:
