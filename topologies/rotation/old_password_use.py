@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 
 from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.probe_login import PROBE
 from topologies.servers.replies import Reply, items, pairs, text
 from topologies.spec.durations import words_of
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
@@ -87,7 +88,8 @@ def count(
     for entry in log:
         use = found.get(str(entry.get("username")))
         age = float(str(entry.get("age-seconds", "inf")))
-        if use and entry.get("reason") == "auth" and age < (now - use.issued).total_seconds():
+        is_refused_client = entry.get("reason") == "auth" and entry.get("object") != PROBE
+        if use and is_refused_client and age < (now - use.issued).total_seconds():
             use.refused[_host(client_fields(str(entry["client-info"]))["addr"])] += int(str(entry["count"]))
             use.last_refused = min(use.last_refused, age)
 

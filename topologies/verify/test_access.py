@@ -4,6 +4,7 @@ What a user may do is asked with ACL DRYRUN, which runs nothing: a wrong answer 
 command of each user is then really tried.
 """
 
+import secrets
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ import redis
 from topologies.security.acl_rules import SLOT_MIGRATION
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Refused, endpoint
+from topologies.servers.probe_login import try_login
 from topologies.servers.replies import items, pairs
 from topologies.verify.subject import Subject
 
@@ -86,9 +88,9 @@ SENTINEL_MUST_NOT = {
 }
 
 
-def stranger(node: Subject, username: str | None = None, password: str = "") -> Any:
+def stranger(node: Subject) -> Any:
     """A client that knows no password of the stack, and does not try a second time."""
-    return open_client(endpoint(node.entry), username, password, ca=node.access.inventory.ca, protocol=2)
+    return open_client(endpoint(node.entry), None, "", ca=node.access.inventory.ca, protocol=2)
 
 
 @pytest.mark.parametrize("command", ["PING", "GET verify:key", "INFO", "CONFIG GET save", "ACL LIST", "CLUSTER NODES"])
@@ -103,8 +105,8 @@ def assert_refused_without_password(node: Subject, command: str) -> None:
 
 @pytest.mark.parametrize("user", ["default", "app", "admin", "nobody"])
 def test_a_wrong_password_is_refused(node: Subject, user: str) -> None:
-    with stranger(node, user, "wrong") as client, pytest.raises(redis.AuthenticationError, match=r"WRONGPASS|invalid"):
-        client.ping()
+    with stranger(node) as client, pytest.raises(redis.AuthenticationError, match=r"WRONGPASS|invalid"):
+        try_login(client, user, secrets.token_hex(8))
 
 
 @pytest.mark.only_if.with_args(lambda inventory: inventory.has_password_only_login)

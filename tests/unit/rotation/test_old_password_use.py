@@ -4,6 +4,7 @@ from collections import Counter
 from datetime import UTC, datetime, timedelta
 
 from topologies.rotation.old_password_use import OldPasswordUse, client_fields, count
+from topologies.servers.probe_login import PROBE
 
 NOW = datetime(2026, 12, 18, 12, tzinfo=UTC)
 
@@ -24,6 +25,13 @@ def test_a_connection_that_is_older_than_the_new_password_used_the_old_one() -> 
     assert found.describe(NOW) == (
         "app got a new password 10 min ago; connections that still use the old one: 1 (10.0.0.5: 1); that may use either: 1"
     )
+
+
+def test_the_wrong_passwords_of_verify_are_not_those_of_clients():
+    found = use(is_valid=False)
+    entry = {"reason": "auth", "username": "app", "count": 1, "client-info": "id=9 addr=10.0.0.7:5", "age-seconds": "1"}
+    count({"app": found}, [], [{**entry, "object": PROBE, "count": 5}, {**entry, "object": "AUTH"}], NOW)
+    assert found.refused == {"10.0.0.7": 1}
 
 
 def test_logins_that_were_refused_since_the_rotation_tell_who_has_not_changed() -> None:

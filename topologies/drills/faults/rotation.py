@@ -15,7 +15,9 @@ from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import observe
 from topologies.progress import Report
 from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
-from topologies.servers.node_connections import Fleet, endpoint, node_client
+from topologies.servers.connect import open_client
+from topologies.servers.node_connections import Fleet, endpoint
+from topologies.servers.probe_login import try_login
 from topologies.servers.replies import info_fields, text
 from topologies.servers.tls_handshake import certificate_of, fingerprint_at
 from topologies.spec.durations import seconds_of
@@ -185,10 +187,9 @@ class RotateAuthority(RotateCertificates):
 def _can_log_in(access: Access, node: NodeEntry) -> bool:
     """Try the password of `app`. An own password is not rotated, so that of `monitor` then takes its place."""
     user = "monitor" if APPLICATION_USER in access.inventory.own_password_users else APPLICATION_USER
-    client = node_client(access, node, user)
-    try:
-        return bool(client.ping())
-    except redis.AuthenticationError:
-        return False
-    finally:
-        client.close()
+    with open_client(endpoint(node), None, "", ca=access.inventory.ca, protocol=2) as client:
+        try:
+            try_login(client, user, access.credentials.password(user))
+        except redis.AuthenticationError:
+            return False
+    return True
