@@ -36,7 +36,8 @@ from topologies.hosts.state_guard import current_access
 from topologies.migration.abandon import abandon
 from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
-from topologies.migration.fitting_spec import fitting_spec, unfit
+from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
+from topologies.migration.kept_password import password_notes, with_kept_password
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
 from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
@@ -113,6 +114,9 @@ def plan(
     authority: AuthorityOption = None,
     certificate: CertificateOption = None,
     key: KeyOption = None,
+    keep_password: Annotated[
+        bool, typer.Option("--keep-password", help="Let applications log in to the new stack with the password of the source.")
+    ] = False,
 ) -> None:
     """Inspect the source, and write a spec for the stack or check its existing one.
 
@@ -129,11 +133,15 @@ def plan(
     target = stack_of(context, stack) if stack else None
     if target and (not isinstance(target, SpecStack) or target.is_declared):
         spec = with_present_version(target)
-        notes = (*unfit(facts, spec), *stack_problems(found, target))
+        notes = (*unfit(facts, spec), *stack_problems(found, target), *password_notes(spec.as_data(), found.login))
+        if keep_password:
+            console.print("--keep-password changes no spec that exists", style="yellow")
         console.print(f"stack {stack} has a spec already, which was compared with the source:")
     else:
         fitting = fitting_spec(facts, topology)
-        spec, notes = Spec.model_validate(fitting.data), fitting.notes
+        if keep_password:
+            fitting = with_source_password(fitting, found.login, password_file)
+        spec, notes = Spec.model_validate(fitting.data), (*fitting.notes, *password_notes(fitting.data, found.login))
         if isinstance(target, SpecStack):
             path = Path(os.path.relpath(target.spec_file()))
             path.write_text(fitting.text, encoding="utf-8")
@@ -148,6 +156,15 @@ def plan(
             f"next: `redis-topologies up --stack {stack}`, then "
             f"`redis-topologies migrate run --from {source} --stack {stack}{files.options}`"
         )
+
+
+def with_source_password(fitting: FittingSpec, login: Login, file: Path | None) -> FittingSpec:
+    """Let the spec name the file or the variable from which this command has the password of the source."""
+    is_lasting = file is not None and file.is_file() and not file.is_relative_to("/dev")  # not a pipe or standard input
+    source = {"file": str(file.absolute())} if file and is_lasting else {"env": PASSWORD}
+    is_missing = not is_lasting and os.environ.get(PASSWORD) != login.password
+    notes = [f"export {PASSWORD} with the password of the source before `up`, which reads it there"] if is_missing else []
+    return FittingSpec(with_kept_password(fitting.data, login, source), (*fitting.notes, *notes))
 
 
 def with_present_version(stack: Stack) -> Spec:

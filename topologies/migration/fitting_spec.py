@@ -1,6 +1,6 @@
 """Writes the spec of a stack that can take over from a source, and says what will not work there. Pure."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -9,7 +9,9 @@ import yaml
 from topologies.byte_sizes import MIB, write_bytes
 from topologies.migration.obstacles import BUNDLED_MODULES
 from topologies.migration.source import no_return_to
-from topologies.migration.source_facts import VECTOR_SETS, SourceFacts
+from topologies.migration.source_facts import OFTEN_DISABLED, VECTOR_SETS, SourceFacts
+from topologies.security.acl_rules import DATA_NODES
+from topologies.spec.acl_syntax import allowed_commands, read_rules
 from topologies.spec.engine_versions import (
     UNRECORDED_VERSIONS,
     reads_data_of,
@@ -20,6 +22,7 @@ from topologies.spec.engine_versions import (
 )
 from topologies.spec.fields.stack import ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
+from topologies.spec.server_commands import command_categories
 from topologies.spec.server_parameters import OWNED, parameter_defaults
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import DEFAULT_DATABASES
@@ -66,7 +69,7 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
     each = max(SMALLEST_BYTES, -(-max(total // shards, full) // MIB) * MIB)
     data["memory"] = {"maxmemory": write_bytes(each), "eviction": facts.config.get("maxmemory-policy") or "noeviction"}
     data |= _persistence(facts.config)
-    notes = []
+    notes = [*_memory_note(facts, each, shards)]
     users = {n: rules for n, rules in facts.users.items() if n not in (DEFAULT_USER, APPLICATION_USER, *SERVICE_USERS)}
     for section, wanted in (("users", users), ("parameters", _parameters(facts, data["engine"], topology))):
         accepted = {}
@@ -104,10 +107,49 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
         yield "applications need a cluster client, for example redis.cluster.RedisCluster"
     if problem := no_return_to(facts.engine, facts.version):
         yield f"after the cut-over {problem}"
+    yield from _no_longer_disabled(facts, spec)
     if facts.scripts:
         yield f"the {facts.scripts:,} cached Lua scripts do not move: applications must load them again when they get NOSCRIPT"
     for what in facts.hidden:
         yield f"this login may not read {what}; compare them yourself"
+
+
+def _memory_note(facts: SourceFacts, each: int, shards: int) -> Iterator[str]:
+    """Say so if the stack gets more memory than the source may use, or a limit that the source lacks."""
+    limit, given = int(facts.config.get("maxmemory") or 0) * facts.shards, write_bytes(each)
+    stack = f"{given} on each of {shards} shards" if shards > 1 else given
+    if not limit:
+        yield f"the source has no maxmemory, and the stack gets {stack}; raise memory.maxmemory if the data will outgrow that"
+    elif each > -(-limit // shards // MIB) * MIB:
+        reason = (
+            f"`migrate plan` proposes at least {write_bytes(SMALLEST_BYTES)}"
+            if each == SMALLEST_BYTES
+            else "the data and the replication backlog must fit"
+        )
+        yield f"maxmemory is raised from {write_bytes(limit)} in all at the source to {stack}, because {reason}"
+
+
+def _no_longer_disabled(facts: SourceFacts, spec: Spec) -> Iterator[str]:
+    """The commands that the source has removed or denies to applications, and who may run them in the stack."""
+    categories = command_categories(spec.engine.name, spec.engine.versions_to_check[0])
+
+    def allowed(rules: str) -> set[str]:
+        return {name.partition("|")[0] for rights in read_rules(rules) for name in allowed_commands(rights.commands, categories)}
+
+    rules = {APPLICATION_USER: DATA_NODES[APPLICATION_USER], **spec.users}
+    if facts.disabled:
+        yield f"the source has disabled or renamed {_commands(facts.disabled)}; a stack keeps every command under its name"
+    former = facts.users.get(APPLICATION_USER) or facts.users.get(DEFAULT_USER)
+    denied = set(OFTEN_DISABLED) - allowed(former) if former and allowed(former) else set()
+    for user, words in rules.items():
+        if gained := sorted(allowed(words) & {*facts.disabled, *(denied if user == APPLICATION_USER else ())}):
+            where = "give applications a user in `users` with" if user == APPLICATION_USER else f"add to users.{user}:"
+            denial = " ".join(f"-{name}" for name in gained)
+            yield f"{user} may run {_commands(gained)} in the stack, but not at the source. To forbid that, {where} {denial}"
+
+
+def _commands(names: Iterable[str]) -> str:
+    return ", ".join(name.upper() for name in names)
 
 
 def _engine(facts: SourceFacts) -> dict[str, str]:

@@ -16,6 +16,12 @@ SCRIPT_ENGINE = "lua"
 """Valkey 9.1 lists it among its modules."""
 VECTOR_SETS = "vectorset"
 """The name of the module that every Redis 8 has, and of its type."""
+OFTEN_DISABLED = (
+    "bgrewriteaof", "bgsave", "client", "config", "debug", "del", "eval", "evalsha", "flushall", "flushdb", "keys", "migrate",
+    "module", "monitor", "pexpire", "rename", "replicaof", "restore", "save", "script", "shutdown", "slaveof", "sort", "spop",
+    "srem", "swapdb",
+)  # fmt: skip
+"""Commands that operators remove with `rename-command`. Every supported source has them otherwise."""
 
 
 @dataclass(frozen=True)
@@ -24,6 +30,7 @@ class SourceFacts:
 
     `calls` counts commands since the server started. `users` maps names to their ACL rules, without passwords. `hidden` names
     what this login may not read. `expiring_fields` counts hashes with fields that expire, and `scripts` cached Lua scripts.
+    `disabled` are those of OFTEN_DISABLED that the source has removed or renamed.
     """
 
     topology: str
@@ -40,6 +47,7 @@ class SourceFacts:
     hidden: tuple[str, ...] = ()
     expiring_fields: int = 0
     scripts: int = 0
+    disabled: tuple[str, ...] = ()
 
     @property
     def major_minor(self) -> str:
@@ -53,6 +61,7 @@ def read_facts(source: Source) -> SourceFacts:
     expiring_fields = scripts = 0
     config: dict[str, str] = {}
     users: dict[str, str] = {}
+    disabled: tuple[str, ...] = ()
     for server in source.primaries:
         with SourceConnection(server, source.login) as connection:
             answer = text(connection.ask("INFO", "everything"))
@@ -78,11 +87,21 @@ def read_facts(source: Source) -> SourceFacts:
                 users = dict(_user(text(line)) for line in items(connection.ask("ACL", "LIST")))
             if not users and int(source.version.split(".")[0]) >= 6:
                 hidden.append("its users")
+            disabled = _disabled_commands(connection)
     shards = len(source.primaries)
     return SourceFacts(
         source.topology, source.engine, source.version, shards, (len(source.servers) - shards) // shards, keys, size, config,
-        modules, users, calls, tuple(hidden), expiring_fields, scripts,
+        modules, users, calls, tuple(hidden), expiring_fields, scripts, disabled,
     )  # fmt: skip
+
+
+def _disabled_commands(connection: SourceConnection) -> tuple[str, ...]:
+    """`rename-command` is no parameter that can be read, but COMMAND INFO knows nothing under the former name."""
+    try:
+        described = items(connection.ask("COMMAND", "INFO", *OFTEN_DISABLED))
+    except Refused as error:
+        return ("command",) if "unknown command" in str(error) else ()
+    return tuple(name for name, found in zip(OFTEN_DISABLED, described, strict=False) if not found)
 
 
 def count_in_keyspace(fields: Mapping[str, str], name: str) -> int:
