@@ -53,11 +53,12 @@ def test_from_the_environment(monkeypatch):
     assert given(lambda: {"env": "SHOP_REDIS"}) == {"app": PASSWORD}
 
 
-def test_from_a_secret_setting_and_never_from_a_plain_one(monkeypatch):
-    monkeypatch.setenv("PULUMI_CONFIG", json.dumps({"shop:redis": PASSWORD}))
+def test_from_a_secret_setting_and_never_from_a_plain_one(request):
+    request.addfinalizer(lambda: pulumi.runtime.set_all_config({}, []))
+    pulumi.runtime.set_all_config({"shop:redis": PASSWORD}, [])
     with pytest.raises(pulumi.RunError, match=r"stored unencrypted; run `.* config set --secret shop:redis --stack dev`"):
         given(lambda: {"config": "shop:redis"})
-    monkeypatch.setenv("PULUMI_CONFIG_SECRET_KEYS", '["shop:redis"]')
+    pulumi.runtime.set_all_config({"shop:redis": PASSWORD}, ["shop:redis"])
     assert given(lambda: {"config": "shop:redis"}) == {"app": PASSWORD}
 
 

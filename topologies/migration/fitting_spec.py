@@ -134,7 +134,8 @@ def _no_longer_disabled(facts: SourceFacts, spec: Spec) -> Iterator[str]:
     categories = command_categories(spec.engine.name, spec.engine.versions_to_check[0])
 
     def allowed(rules: str) -> set[str]:
-        return {name.partition("|")[0] for rights in read_rules(rules) for name in allowed_commands(rights.commands, categories)}
+        names = (name for rights in read_rules(rules) for name in allowed_commands(rights.commands, categories))
+        return {name.partition("|")[0] for name in names if not name.endswith("|help")}
 
     rules = {APPLICATION_USER: DATA_NODES[APPLICATION_USER], **spec.users}
     if facts.disabled:

@@ -25,9 +25,7 @@ def limited(maxmemory_mib, data_mib):
 
 def test_a_higher_maxmemory_is_announced_with_its_reason():
     assert "raised from 64mb in all at the source to 256mb, because `migrate plan` proposes at least" in notes(limited(64, 1))
-    assert "from 512mb in all at the source to 564mb, because the data and the" in notes(
-        limited(512, 500), "sentinel"
-    )
+    assert "from 512mb in all at the source to 564mb, because the data and the" in notes(limited(512, 500), "sentinel")
     assert "to 256mb on each of 3 shards" in notes(limited(512, 1), "cluster")
 
 
