@@ -1,16 +1,54 @@
-# Shared by the scripts of a node. No password ever becomes an argument: clients read it from their environment.
+# Shared by the scripts of a node (docs/decisions/node-supervisor.md).
+# No password ever becomes an argument: clients read it from their environment.
 DATA=/data
+RUN=/tmp/node # markers of one run: /tmp is empty when a container starts
 
 say() { printf '%s start.sh[%s]: %s\n' "$(date -u +%H:%M:%S)" "$NODE" "$*"; }
-die() { say "$*" >&2; exit 78; }
+
+# In $(…) or a pipe, `exit` ends only a subshell. So until the server runs, the supervisor is told to exit too.
+die() {
+    say "$*" >&2
+    [ -z "${starting_shell:-}" ] || kill -USR1 "$starting_shell"
+    exit 78
+}
 
 server_binary() { command -v redis-server || command -v valkey-server || die "the image has neither redis-server nor valkey-server"; }
 
 client_binary() { command -v redis-cli || command -v valkey-cli || die "the image has neither redis-cli nor valkey-cli"; }
 
+alive() { kill -0 "$server" 2>/dev/null; }
+
+# The process ids of the server and of its forked children.
+server_processes() {
+    local process program
+    for process in /proc/[0-9]*; do
+        [ "$process/cwd" -ef "$DATA" ] || continue
+        read -r program 2>/dev/null < "$process/comm" || continue
+        case $program in redis-server | valkey-server) echo "${process#/proc/}" ;; esac
+    done
+}
+
+now_ms() {
+    local up
+    read -r up _ < /proc/uptime # "12.34": seconds and their hundredths
+    echo $((${up%.*} * 1000 + 1${up#*.} * 10 - 1000))
+}
+
+seconds() { echo $(($(now_ms) / 1000)); }
+
+# await SECONDS CONDITION…: false if the condition does not hold within that time.
+await() {
+    local until_ms=$(($(now_ms) + $1 * 1000))
+    shift
+    until "$@"; do
+        [ "$(now_ms)" -lt "$until_ms" ] || return 1
+        sleep 0.02
+    done
+}
+
 # send HOST PORT OPTION…: `reply_seconds` at most, by default 2. Not with the client's own -t: redis-cli 7.0 does not know it.
 send() {
-    host=$1 port=$2
+    local host="$1" port="$2"
     shift 2
     REDISCLI_AUTH=$password VALKEYCLI_AUTH=$password timeout "${reply_seconds:-2}" "$client" --no-auth-warning --user "$user" -h "$host" -p "$port" "$@" 2>/dev/null
 }
@@ -20,10 +58,10 @@ send() {
 # While TLS is being switched off, some nodes no longer offer it, so plaintext is tried next.
 # A command that timed out may have arrived, so it is not sent again. The `timeout` of busybox ends with 143, others with 124.
 ask() {
-    user=$1 to=$2 at=$3
+    local user="$1" to="$2" at="$3" password=''
     shift 3
     [ -z "${PORT_BASE:-}" ] || [ "$to" = 127.0.0.1 ] || at=$((PORT_BASE + ${to##*.}))
-    read -r password < "$shared/$user.password"
+    IFS= read -r password < "$shared/$user.password"
     if [ -n "${TLS:-}" ]; then
         send "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
         case $?,$TLS_MODE in 0,* | 124,* | 143,* | *,required) return 0 ;; esac
@@ -31,11 +69,48 @@ ask() {
     send "$to" "$at" "$@"
     return 0
 }
-# shellcheck disable=SC2153 # PORT comes from node.env
 me() { ask admin 127.0.0.1 "$PORT" "$@"; }
+
+# change NODE PORT CHECK COMMAND…: sends the commands to another node if `CHECK NODE` holds. True if it took them without an error.
+#
+# This script may be frozen at any point, and wake when NODE has become the primary. So the commands travel on a connection that was
+# open before the check, and with --pipe the client never opens another one. Every promotion under Sentinel closes that connection.
+# Other promotions do not, so a check also expires.
+CHECK_MS=2000
+change() {
+    local target="$1" target_port="$2" check="$3" opened_ms
+    shift 3
+    opened_ms=$(now_ms)
+    {
+        echo "CLIENT SETNAME change:$NODE:$opened_ms"
+        await_connection && "$check" "$target" >&2 && is_check_fresh && printf '%s\n' "$@"
+    } | reply_seconds=4 ask admin "$target" "$target_port" --pipe | grep -q "^errors: 0, replies: $(($# + 1))\$"
+}
+
+is_check_fresh() { [ $(($(now_ms) - opened_ms)) -lt "$CHECK_MS" ]; }
+
+await_connection() {
+    while is_check_fresh; do
+        case $(ask admin "$target" "$target_port" CLIENT LIST TYPE normal) in
+            *" name=change:$NODE:$opened_ms "*) return 0 ;;
+            '') return 1 ;;
+        esac
+    done
+    return 1
+}
+
+# how_many LINES: counts the lines that are not empty.
+how_many() { printf '%s\n' "$1" | grep -c .; }
+
+# remember VARIABLE…: saves variables of the start for a watcher that is started again later. No value may contain a single quote.
+remember() {
+    local variable
+    for variable; do eval "echo \"$variable='\${$variable:-}'\""; done >> "$RUN/variables"
+}
 
 # field NAME: the value of "NAME:value" in an INFO text on standard input.
 field() {
+    local name value
     tr -d '\r' | while IFS=: read -r name value; do
         [ "$name" = "$1" ] && printf '%s\n' "$value" && break
     done
@@ -55,6 +130,7 @@ whole_lines() { { tr -d '\000' < "$1"; echo; } | sed '$d'; }
 # in_present_subnet FILE: prints a server's configuration with its addresses moved to the stack's subnet, which `down` and `up` can change.
 # The last part of each address stays the same. The address that the server announced shows the former subnet.
 in_present_subnet() {
+    local former
     former=$(sed -nE 's/^(replica-announce-ip|sentinel announce-ip) "?([0-9.]+)\.[0-9]+"?$/\2/p' "$1" | tail -n 1)
     whole_lines "$1" | sed "s/ ${former:-${ADDRESS%.*}}\./ ${ADDRESS%.*}./"
 }
@@ -70,7 +146,5 @@ identity() {
     [ ! -s "$DATA/fenced" ] || printf ' closed-for-restore:%s' "$(head -n 1 "$DATA/fenced")"
     [ -z "${continues:-}" ] || printf ' continues:%s' "$continues"
 }
-
-seconds() { read -r up _ < /proc/uptime && printf '%s\n' "${up%.*}"; }
 
 client=$(client_binary)

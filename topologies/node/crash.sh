@@ -1,7 +1,5 @@
 # Promotes a replica at once when the server of a primary has died (docs/decisions/failover-on-crash.md).
 # Other nodes need a timeout to tell a crash from a slow network. This script knows, and no server runs here until it is done.
-#
-# crash_cluster.sh and crash_sentinel.sh each define `possible_successors`, `find_voters` and `elect_successor`.
 # A check that fails says why in `obstacle`.
 LAST_CRASH=$DATA/last-crash
 CRASH_LOOP_SECONDS=20
@@ -9,83 +7,79 @@ LINGER_SECONDS=0.5 # while the container has its address, clients are refused at
 
 # A child that writes a snapshot outlives the server, and keeps the connections of clients and replicas open.
 end_forked_children() {
-    for process in /proc/[0-9]*; do
-        [ "$process/cwd" -ef "$DATA" ] || continue
-        read -r program 2>/dev/null < "$process/comm" || continue
-        case $program in redis-server | valkey-server) kill -KILL "${process#/proc/}" 2>/dev/null ;; esac
-    done
+    local child
+    for child in $(server_processes); do kill -KILL "$child" 2>/dev/null; done
 }
 
-# replica_view ADDRESS: what the INFO on standard input says of that node; nothing if it is silent or follows another one.
-# "synced ADDRESS OFFSET PRIORITY UPTIME LINK" if it may take over, else "unfit ADDRESS REASON" or "primary ADDRESS".
-replica_view() {
-    separators=$(printf ':\r') followed='' offset=-1 priority=0 uptime=0 link='' flaw=''
-    while IFS=$separators read -r name value _; do
-        case $name:$value in
-            role:master) echo "primary $1" ;;
-            master_host:*) followed=$value ;;
-            master_link_status:*) link=$value ;;
-            slave_repl_offset:*) offset=$value ;;
-            slave_priority:*) priority=$value ;;
-            uptime_in_seconds:*) uptime=$value ;;
-            master_replid:"$last_history") ;;
-            master_replid:* | loading:1 | master_sync_in_progress:1 | master_link_down_since_seconds:-1) flaw=$name:$value ;;
-        esac
-    done
-    [ "$followed" = "$ADDRESS" ] || return 0
-    [ "$priority" -gt 0 ] || flaw=priority:0
-    [ "$offset" -ge "$last_offset" ] || flaw=offset:$offset
-    if [ -z "$flaw" ]; then echo "synced $1 $offset $priority $uptime $link"; else echo "unfit $1 $flaw"; fi
-}
+possible_successors() { if [ "$TOPOLOGY" = cluster ]; then replicas_in_cluster; else echo "$PEERS"; fi; }
 
-replica_views() {
-    for peer in $(possible_successors); do ask admin "$peer" "$PORT" INFO server persistence replication | replica_view "$peer" & done
+replica_views() (
+    for peer in $(possible_successors); do replica_view "$peer" & done
     wait
-}
+)
 
-# The most advanced replica. Among equals the preferred one, then the one that has run longest.
+# Sets `successor` to the most advanced replica. Among equals it is the preferred one, then the one that has run longest.
+# `replicas` are all that follow this node.
 find_successor() {
-    replicas=$(replica_views)
-    case $replicas in *" up"*) sleep 0.05 && replicas=$(replica_views) ;; esac # one is still reading what the server sent last
-    case $replicas in
+    local views
+    views=$(replica_views)
+    case $views in *" up"*) sleep 0.05 && views=$(replica_views) ;; esac # one is still reading what the server sent last
+    case $views in
         *primary*) obstacle="another node is primary already" && return 1 ;;
-        *synced*) successor=$(printf '%s\n' "$replicas" | sort -k 1,1 -k 3,3nr -k 4,4n -k 5,5nr | { read -r _ best _ && echo "$best"; }) ;;
-        *) obstacle="no replica is in sync up to offset $last_offset ($(printf %s "${replicas:-none answers}" | tr '\n' ' '))" && return 1 ;;
+        *synced*) ;;
+        *) obstacle="no replica is in sync up to offset $last_offset ($(printf %s "${views:-none answers}" | tr '\n' ' '))" && return 1 ;;
     esac
+    replicas=$(printf '%s\n' "$views" | sort -k 1,1 -k 3,3nr -k 4,4n -k 5,5nr | while read -r _ peer _; do printf '%s ' "$peer"; done)
+    successor=${replicas%% *}
 }
 
 # briefly CHECK: a silent node must not hold up the failover, so slow answers are awaited only if the check fails without them.
 briefly() {
+    local reply_seconds
     # shellcheck disable=SC2034 # `send` reads it
     for reply_seconds in 0.3 1; do
-        "$1" && unset reply_seconds && return
+        "$1" && return
     done
     return 1
 }
 
 # Records this crash, and is false in a crash loop. A command that kills every server would otherwise send the role round the shard.
 is_first_crash() {
+    local previous now
     read -r previous 2>/dev/null < "$LAST_CRASH" || previous=0
     now=$(date +%s)
-    echo "$now" 1<> "$LAST_CRASH"
+    obstacle="it cannot write $LAST_CRASH"
+    echo "$now" 1<> "$LAST_CRASH" || return
     since_last_crash=$((now - previous))
     obstacle="it crashed $since_last_crash s ago, too"
     [ "$since_last_crash" -ge "$CRASH_LOOP_SECONDS" ]
 }
 
+sentinels_name_another() { successor=$(majority_of_sentinels) && [ -n "$successor" ]; }
+
+# Sentinels count a server that loads its data as alive, so this node stays away until they name another one.
+elect_under_sentinel() {
+    briefly find_sentinels || return
+    # shellcheck disable=SC2086 # one argument for each address
+    lead_failover $replicas || say "leaving the failover to the sentinels, because $obstacle"
+    obstacle="the sentinels named no other primary"
+    await "$FAILOVER_BOUND_SECONDS" sentinels_name_another
+}
+
+elect_successor() { if [ "$TOPOLOGY" = cluster ]; then elect_in_cluster; else elect_under_sentinel; fi; }
+
 # Tries once for each crash: when the server has ended, or at the next start if the whole container was killed.
+# It is a subshell, so its variables and those of the elections end with it.
 fail_over_after_crash() (
     . "$config/node.env" # the setting and the peers may have changed since the start
     [ "${FAILOVER_ON_CRASH:-}" = yes ] && [ ! -e "$DATA/fenced" ] && [ ! -e "$DATA/restored" ] || return 0
-    # shellcheck disable=SC2034,SC2153 # crash_cluster.sh reads primary_seconds
+    # shellcheck disable=SC2034 # the elections read them
     read -r last_history last_offset primary_seconds 2>/dev/null < "$LAST_OFFSET" && was_primary || return 0
-    began_ms=$(now_ms)
-    # shellcheck source=/dev/null
-    . "$scripts/crash_$TOPOLOGY.sh"
+    crashed_ms=$(now_ms)
     end_forked_children
     obstacle="its last offset is not known"
-    if is_offset_current && is_first_crash && briefly find_successor && briefly find_voters && elect_successor; then
-        say "the server crashed: $successor took over after $(($(now_ms) - began_ms)) ms"
+    if is_offset_current && is_first_crash && briefly find_successor && elect_successor; then
+        say "the server crashed: $successor took over after $(($(now_ms) - crashed_ms)) ms"
         sleep "$LINGER_SECONDS"
     else
         say "the server crashed: no immediate failover, because $obstacle"

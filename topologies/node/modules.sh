@@ -8,12 +8,14 @@ is_declared() { declared_modules | cut -d ' ' -f 1 | grep -qxF "$1"; }
 
 # What the server's command line needs. During an upgrade, a container with the former image may lack a declared module.
 module_arguments() {
+    local path arguments
     { declared_modules; modules_by_hand; } | while read -r path arguments; do
         if [ -f "$path" ]; then echo "--loadmodule $path $arguments"; elif [ -n "$path" ]; then say "there is no module $path" >&2; fi
     done
 }
 
 modules_by_hand() {
+    local path arguments
     [ -s "$BY_HAND" ] || return 0
     while read -r path arguments; do
         is_declared "$path" && continue
@@ -26,16 +28,16 @@ may_load_modules() { [ -s "$BY_HAND" ] || grep -qE '^enable-module-command (yes|
 
 # CONFIG REWRITE writes a line for each module. Not before the server answers: the list would be empty.
 note_modules() {
+    local path arguments
     [ "$(me CONFIG REWRITE)" = OK ] || return 1
     sed -n 's/^loadmodule //p' "$DATA/server.conf" | while read -r path arguments; do
         grep '^modules=' "$DATA/identity" | grep -qF "$path" || echo "$path $arguments"
     done > "$BY_HAND.new" && mv "$BY_HAND.new" "$BY_HAND"
 }
 
-watch_modules() {
-    noted=
-    while sleep 1; do
-        loaded=$(me INFO modules)
-        [ "$loaded" = "$noted" ] || { note_modules && noted=$loaded; }
-    done
+# One step of the watcher.
+review_modules() {
+    local loaded
+    loaded=$(me INFO modules)
+    [ "$loaded" = "${noted_modules:-}" ] || { note_modules && noted_modules=$loaded; }
 }

@@ -1,34 +1,26 @@
 #!/bin/sh
-# Start one server: settle its role, run it as a child, hand over before it stops or after it has crashed.
+# The supervisor of one server: it settles the role, runs the server as its child, and passes the role on when the server stops or crashes.
+# docs/decisions/node-supervisor.md has the states.
 # usage: start.sh NODE_DIRECTORY [tls] (holds node.env; files that nodes share are in a folder beside it; read-only)
+# shellcheck disable=SC2034 # the scripts of load.sh read these variables
 set -u
 config=$1 TLS=${2:-}
 scripts=${0%/*}
 . "$config/node.env"
 shared=${config%/*}/$KIND
-. "$scripts/common.sh"
+starting_shell=$$ # see `die`
+trap 'exit 78' USR1
+. "$scripts/load.sh"
 
-[ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"
-umask 077
+# A core dump holds all data and passwords, and delays the failover until it is written. A kernel that pipes dumps to a program
+# ignores the limit, but not the filter.
+limit_core_dumps() {
+    [ "${CORE_DUMPS:-}" != yes ] || { ulimit -c "$(ulimit -H -c)"; return; }
+    ulimit -c 0 || die "cannot turn core dumps off"
+    echo 0 2>/dev/null > /proc/self/coredump_filter
+}
 
-. "$scripts/data_files.sh"
-remove_leftovers
-set_aside_files_of_former_node
-if [ "$KIND" = sentinel ]; then
-    . "$scripts/sentinel.sh"
-    write_sentinel_conf
-    set -- "$(server_binary)" "$DATA/sentinel.conf" --sentinel
-else
-    . "$scripts/role.sh"
-    . "$scripts/confirm.sh"
-    . "$scripts/promotion.sh"
-    . "$scripts/kept_files.sh"
-    . "$scripts/handover.sh"
-    . "$scripts/password_login.sh"
-    . "$scripts/modules.sh"
-    . "$scripts/last_offset.sh"
-    . "$scripts/crash.sh"
-    . "$scripts/standby_source.sh"
+prepare_data_node() {
     server_conf=$(dated_server_conf)
     set_aside_unused_files
     repair_cluster_state
@@ -39,66 +31,69 @@ else
     settle_role
     write_identity
     rm -f "$LAST_OFFSET"
-    start_recording_offsets
-    # shellcheck disable=SC2046 # one argument for each word
-    set -- "$(server_binary)" "$server_conf" $(module_arguments)
-fi
-
-# Redis loads hash fields wrongly from commands whose expiry has passed by then (topologies/advice/field_expiry.py), but not from
-# a base file. A replica needs none: it copies its primary after a start. An unfinished rewrite leaves the files as they are.
-REWRITE_SECONDS=8
-rewrite_field_expiries() {
-    state=$(me INFO server persistence replication commandstats)
-    case $state in *valkey_version:* | *aof_enabled:0* | *role:slave*) return 0 ;; esac
-    printf '%s\n' "$state" | grep -qE '^cmdstat_(hp?expire(at)?|hsetex|hgetex|hpersist):' || return 0
-    # shellcheck disable=SC2034 # `await` reads it
-    deadline=$(($(seconds) + REWRITE_SECONDS))
-    me CLIENT PAUSE $((REWRITE_SECONDS * 1000)) WRITE >/dev/null
-    me BGREWRITEAOF >/dev/null
-    await is_rewritten || say "the append-only file was not rewritten in $REWRITE_SECONDS s: hash fields that had an expiry may be lost"
 }
-is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }
 
-stopping='' left='' watcher='' reviewed=''
 on_stop() {
     [ -z "$stopping" ] || return 0
     stopping=yes
     if [ "$KIND" != sentinel ]; then
+        stop_watcher
         . "$config/node.env" # topology and peers may have changed since the start
         ! may_load_modules || note_modules
         if has_left; then left=yes; else hand_over; rewrite_field_expiries; fi
-        kill "$watcher" 2>/dev/null
         ! review_pin || reviewed=yes
     fi
     kill -TERM "$server" 2>/dev/null
 }
-trap on_stop TERM INT
 
+after_stop() {
+    [ -z "$reviewed" ] || [ "$status" -ne 0 ] || pin_at_stop
+    rm -f "$LAST_OFFSET"
+    linger
+    set_aside_unused_files
+    # Its data lives on in the nodes that stayed, and must not come back when the stack grows again.
+    [ -z "$left" ] || { rm -rf "${DATA:?}"/* && say "left the stack; the volume is empty"; }
+}
+
+after_crash() {
+    stopping=yes # there is no server left to hand over
+    stop_watcher
+    fail_over_after_crash
+    [ "$status" -ne 1 ] || set_aside_damaged_files # a server that cannot load its data exits with 1
+}
+
+[ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"
+umask 077
+mkdir -p "$RUN" || die "cannot create $RUN"
+limit_core_dumps
+remove_leftovers
+set_aside_files_of_former_node
+if [ "$KIND" = sentinel ]; then
+    write_sentinel_conf
+    set -- "$(server_binary)" "$DATA/sentinel.conf" --sentinel
+else
+    prepare_data_node
+    # shellcheck disable=SC2046 # one argument for each word
+    set -- "$(server_binary)" "$server_conf" $(module_arguments)
+fi
+remember held continues role append_only || die "cannot write to $RUN"
+
+unset starting_shell
+stopping='' left='' reviewed=''
 "$@" &
 server=$!
-if [ "$KIND" != sentinel ]; then # logins first: a primary that accepts writes lets every application in
-    { [ -z "$held" ] || await_answer; allow_password_login; [ -z "$held" ] || confirm_primary; } &
-    allow_promotion_when_synced &
-    serve_other_site &
-    watch_files &
-    watcher=$!
-fi
-[ "$KIND" = sentinel ] || ! may_load_modules || watch_modules &
+trap on_stop TERM INT
+remember server
+[ "$KIND" = sentinel ] || start_watcher
+
 # `wait` returns early when the trap ran, so wait again until the server itself is gone.
 while :; do
     wait "$server"
     status=$?
-    kill -0 "$server" 2>/dev/null || break
+    alive || break
 done
-if [ -n "$stopping" ]; then
-    say "stopped with status $status"
-    [ -z "$reviewed" ] || [ "$status" -ne 0 ] || pin_at_stop
-    [ "$KIND" = sentinel ] || { rm -f "$LAST_OFFSET"; linger; set_aside_unused_files; }
-elif [ "$KIND" != sentinel ]; then
-    stopping=yes # there is no server left to hand over
-    fail_over_after_crash
-    [ "$status" -ne 1 ] || set_aside_damaged_files # a server that cannot load its data exits with 1
+[ -z "$stopping" ] || say "stopped with status $status"
+if [ "$KIND" != sentinel ]; then
+    if [ -n "$stopping" ]; then after_stop; else after_crash; fi
 fi
-# Its data lives on in the nodes that stayed, and must not come back when the stack grows again.
-[ -z "$left" ] || { rm -rf "${DATA:?}"/* && say "left the stack; the volume is empty"; }
 exit "$status"

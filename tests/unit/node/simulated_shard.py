@@ -1,6 +1,7 @@
 """A primary, its replicas and sentinels in memory, on which both handovers run: `node/handover.sh` and `switchover.py`."""
 
 import subprocess
+import tempfile
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
 from types import SimpleNamespace
@@ -18,14 +19,22 @@ from topologies.stack.inventory import Access, Credentials
 PRIMARY, OFFSET = "node-1", 100
 DOWN, NO_ANSWER = "down", "no answer"
 SHELL = r"""
-. "$0"
-call() { echo "$*" >&3; read -r reply <&4; [ -z "$reply" ] || printf '%b\n' "$reply"; }
-ask() { to=$2; shift 3; [ -z "$to" ] || call "$to" "$@"; }
-me() { call "$ADDRESS" "$@"; }
+command() { echo client; } # nothing is looked for on this machine
+scripts=$0
+. "$0/load.sh"
+call() { # one at a time
+    until mkdir turn 2>/dev/null; do :; done
+    echo "$*" >&3
+    read -r reply <&4
+    rmdir turn
+    [ -z "$reply" ] || printf '%b\n' "$reply"
+}
+ask() { to=$2; shift 3; [ "$to" != 127.0.0.1 ] || to=$ADDRESS; call "$to" "$@"; }
+change() { "$3" "$1" && call "$1" $5 >/dev/null; }
+voter_view() { [ -z "$(call "$1" PING)" ] || echo "unable $1"; } # so the sentinels choose, as for `switchover`
 sleep() { call clock "$1" >/dev/null; }
-seconds() { call clock 0; }
+now_ms() { call clock 0; }
 say() { :; }
-identity() { :; }
 exec 3>&1 4<&0
 hand_over
 """
@@ -63,12 +72,8 @@ class Shard:
         match tuple(map(str, command)):
             case ("ROLE",):
                 return self._role(name)
-            case ("INFO", "replication"):
-                lines = (
-                    f"slave0:ip={self._address(name)},port=6379,state=online,offset={self._offset(name)},lag=0"
-                    for name in self._up()
-                )
-                return "\n".join(lines)
+            case ("INFO", *_):
+                return self._info(name)
             case ("CONFIG", "GET", "proc-title-template"):
                 return ["proc-title-template", f"redis-topologies:shop/{name}"]
             case ("CLIENT", "PAUSE" | "UNPAUSE" as verb, *_):
@@ -106,6 +111,14 @@ class Shard:
             return ["master", OFFSET, []]
         return ["slave", self._address(self.follows[name]), 6379, "connected", self._offset(name)]
 
+    def _info(self, name):
+        lines = ["master_replid:ours", *(f"{kind}_repl_offset:{self._offset(name)}" for kind in ("master", "slave"))]
+        if name in self.follows:
+            return "\n".join([*lines, "role:slave", f"master_host:{self._address(self.follows[name])}", "slave_priority:100"])
+        for other in self._up():
+            lines.append(f"slave0:ip={self._address(other)},port=6379,state=online,offset={self._offset(other)},lag=0")
+        return "\n".join([*lines, "role:master"])
+
     def _offset(self, name):
         replica = self.replicas.get(name)
         return OFFSET if replica is None or (self.is_paused and not replica.is_stuck) else replica.offset
@@ -122,10 +135,13 @@ def hand_over_in_shell(shard, _monkeypatch):
     variables = {
         "PATH": "/usr/bin:/bin", "STACK": "shop", "NODE": PRIMARY, "TOPOLOGY": shard.topology, "SERVICE": "main", "PORT": "6379",
         "LINK_PORT": "6379", "SENTINEL_PORT": "26379", "ADDRESS": shard.inventory.node(PRIMARY).address, "PEERS": peers,
-        "SHARD_PEERS": peers, "SENTINELS": " ".join(node.address for node in shard.inventory.sentinels),
+        "SHARD_PEERS": peers, "QUORUM": "2", "SENTINELS": " ".join(node.address for node in shard.inventory.sentinels),
     }  # fmt: skip
-    command, pipe = ["sh", "-uc", SHELL, NODE_SCRIPTS / "handover.sh"], subprocess.PIPE
-    with subprocess.Popen(command, env=variables, stdin=pipe, stdout=pipe, text=True) as shell:
+    command, pipe = ["sh", "-uc", SHELL, NODE_SCRIPTS], subprocess.PIPE
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        subprocess.Popen(command, cwd=folder, env=variables, stdin=pipe, stdout=pipe, text=True) as shell,
+    ):
         for line in shell.stdout:
             print(_shell_reply(shard, *line.split()).replace("\n", r"\n"), file=shell.stdin, flush=True)
     assert shell.returncode == 0
@@ -134,7 +150,7 @@ def hand_over_in_shell(shard, _monkeypatch):
 def _shell_reply(shard, address, *command):
     if address == "clock":
         shard.clock.sleep(max(float(command[0]), 0.5) if command != ("0",) else 0)  # fewer polls, each of which starts processes
-        return str(int(shard.clock.monotonic()))
+        return str(int(shard.clock.monotonic() * 1000))
     try:
         return _as_lines(shard.ask(shard.inventory.at(address).name, *command))
     except Refused as error:

@@ -1,4 +1,4 @@
-"""Who takes over after a crash, and when nobody does (topologies/node/crash*.sh), run in a real shell."""
+"""Who takes over after a crash, and when nobody does (topologies/node/crash.sh and its elections), run in a real shell."""
 
 import os
 import subprocess
@@ -11,15 +11,21 @@ from topologies.spec.default_objectives import objectives_of, policy_of
 from topologies.spec.fields.stack import Spec
 
 PRELUDE = """
+TOPOLOGY=$1 scripts=$0
+command() { echo client; } # nothing is looked for on this machine
+. "$0/load.sh"
 ADDRESS=me PEERS='a b c d' SENTINELS='s1 s2 s3' QUORUM=2 SERVICE=main PORT=1 LINK_PORT=1 SENTINEL_PORT=2 DATA=.
-last_history=ours last_offset=100 successor=a since_last_crash=999 primary_seconds=999
-for script in confirm handover last_offset crash "crash_$1"; do . "$0/$script.sh"; done
+LAST_OFFSET=last-offset LAST_CRASH=last-crash last_history=ours last_offset=100
+successor=a since_last_crash=999 primary_seconds=999
 declared_value() { echo 5000; }
+now_ms() { echo 1000000; }
+change() { "$3" "$1" && to=$1 && shift 3 && echo "$to $*" >> sent; }
 ask() { # replies are in files named after the node and the command
     to=$2
     shift 3
     [ $# -gt 0 ] || set -- batch $(cat)
     echo "$to $*" >> sent
+    case $* in *" 0 nobody "*) set -- look ;; *is-master-down*) set -- vote ;; *PUBLISH*) set -- announce ;; esac
     cat "${to}_$1_${2:-}" "${to}_$1" 2>/dev/null
 }
 """
@@ -85,30 +91,34 @@ def test_every_crash_prolongs_a_crash_loop(shell):
     assert shell("is_first_crash && echo first; is_first_crash || echo loop", **earlier).split() == ["first", "loop"]
 
 
-def sentinel(voted=4, configured=3, primary="me", flags="master,disconnected", replica="slave") -> str:
-    words = f"0 * {voted} ip {primary} port 1 flags {flags} config-epoch {configured} ip a port 1 flags {replica}"
+def sentinel(vote="its-own 5", configured=3, primary="me", flags="master,disconnected", replica="slave", silent_ms=900) -> str:
+    timing = f"last-ok-ping-reply {silent_ms} down-after-milliseconds 5000"
+    words = f"0 {vote} its-own ip {primary} port 1 flags {flags} {timing} config-epoch {configured} ip a port 1 flags {replica}"
     return f"{words} ip peer port 2 runid its-id flags sentinel PONG".replace(" ", "\n")
 
 
 def lead(shell, **changes) -> str:
-    replies = {"a_batch": "role:master\nmaster_replid2:ours", "a_INFO": info(), "b_INFO": info(slave_repl_offset=1)}
+    """The requests of a failover. A sentinel's reply to the request for its vote is in NAME_vote, or else in NAME_look."""
+    replies = {"a_ROLE": "master", "b_ROLE": "slave\nme", "a_INFO": info(), "b_INFO": info(slave_repl_offset=1)}
     for name in ("s1", "s2"):
-        replies |= {f"{name}_batch": sentinel(), f"{name}_SENTINEL": "0\nours\n5", f"{name}_PUBLISH": "1"}
-    return shell("find_successor && find_voters && lead_failover; cat sent", **(replies | changes))
+        replies |= {f"{name}_look": sentinel("* 4"), f"{name}_vote": sentinel(), f"{name}_announce": "1\na\n1"}
+    script = 'find_successor && find_sentinels && lead_failover $replicas && echo led || echo "$obstacle"; cat sent'
+    return shell(script, **(replies | changes))
 
 
 def test_votes_come_before_the_promotion_and_that_before_its_announcement(shell):
-    sent = lead(shell, s2_batch=sentinel(voted=0, configured=4))
-    steps = ["me 1 5 ours", "a batch MULTI REPLICAOF NO ONE", "peer,2,its-id,5,main,a,1,5", "b batch MULTI REPLICAOF a 1"]
+    sent = lead(shell, s2_look=sentinel("* 0", configured=4))
+    steps = ["led", "me 1 5 its-own", "a MULTI REPLICAOF NO ONE", "peer,2,its-id,5,main,a,1,5", "b MULTI REPLICAOF a 1"]
     assert sorted(steps, key=sent.index) == steps
 
 
 @pytest.mark.parametrize(
     "doubt",
     [
-        {"s2_batch": ""}, {"s2_batch": "NOAUTH\n\nNOAUTH\n"}, {"s2_batch": sentinel(replica="s_down,slave")},
-        {"s2_SENTINEL": "0\nrival\n5"}, {"s2_SENTINEL": ""}, {"s3_batch": sentinel(primary="b")},
-        {"s3_batch": sentinel(flags="s_down,master")}, {"s3_batch": sentinel(flags="master,failover_in_progress")},
+        {"s2_look": ""}, {"s2_look": "NOAUTH\n\nNOAUTH\n"}, {"s2_look": sentinel(replica="s_down,slave")},
+        {"s2_vote": sentinel("rival 5")}, {"s2_vote": ""}, {"s2_vote": sentinel(flags="master,failover_in_progress")},
+        {"s3_look": sentinel(primary="b")}, {"s3_look": sentinel(flags="s_down,master")},
+        {"s3_look": sentinel(flags="master,failover_in_progress")}, {"s2_vote": sentinel(silent_ms=5300)},
     ],
 )  # fmt: skip
 def test_nobody_is_promoted_without_a_majority_or_beside_another_failover(shell, doubt):
@@ -117,12 +127,16 @@ def test_nobody_is_promoted_without_a_majority_or_beside_another_failover(shell,
 
 def test_a_sentinel_whose_reply_timed_out_halfway_counts_as_silent(shell):
     half = sentinel().partition("ip\npeer")[0]
-    assert "REPLICAOF NO ONE" in lead(shell, s3_batch=half)
-    assert shell('find_voters || echo "$obstacle"', s2_batch=half).startswith("too few sentinels")
+    assert lead(shell, s3_look=half).startswith("led")
+    assert lead(shell, s2_look=half).startswith("too few sentinels")
 
 
 def test_a_promotion_that_failed_is_not_announced(shell):
-    assert "PUBLISH" not in lead(shell, a_batch="")
+    assert "PUBLISH" not in lead(shell, a_ROLE="slave")
+
+
+def test_an_announcement_counts_only_when_a_sentinel_names_the_successor(shell):
+    assert lead(shell, s1_announce="1\nme\n1", s2_announce="1\nme\n1").startswith("they ignored the announcement")
 
 
 def members(own_flags="master") -> str:
@@ -135,8 +149,8 @@ def members(own_flags="master") -> str:
     [
         ("", {}, "can win"),
         ("", {"c_batch": "LOADING"}, "no majority"),
-        ("began_ms=0", {"c_batch": "PONG"}, "no majority"),
-        ("began_ms=$(now_ms); sleep() { cp b_batch c_batch; }", {"c_batch": "PONG"}, "can win"),
+        ("crashed_ms=0", {"c_batch": "PONG"}, "no majority"),
+        ("crashed_ms=$(now_ms); sleep() { cp b_batch c_batch; }", {"c_batch": "PONG"}, "can win"),
         ("", {"a_CLUSTER_NODES": members("master,fail")}, "ordinary failover"),
         ("", {"nodes.conf": "m me:1 myself,master - 0 0 1 connected 0-9 [9->-x]"}, "being moved"),
         ("since_last_crash=9", {}, "too recent"),
@@ -147,7 +161,7 @@ def members(own_flags="master") -> str:
 )
 def test_a_replica_of_a_cluster_is_asked_only_when_it_can_win(shell, setting, changes, outcome):
     replies = {"a_CLUSTER_NODES": members(), **{f"{voter}_batch": "r a:1 slave m\nPONG" for voter in "bcd"}} | changes
-    assert outcome in shell(f'{setting}\nfind_voters && echo can win || echo "$obstacle"', "cluster", **replies)
+    assert outcome in shell(f'{setting}\ncan_win_election && echo can win || echo "$obstacle"', "cluster", **replies)
 
 
 def test_a_replica_counts_before_gossip_has_spread_its_role(shell):

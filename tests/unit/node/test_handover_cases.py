@@ -34,7 +34,8 @@ def test_handover(case, hand_over, monkeypatch):
     assert shard.promoted == ([successor] if successor else [])
     assert not shard.lost_writes
     if successor is None:
-        assert not shard.is_paused and PRIMARY not in shard.follows
+        assert PRIMARY not in shard.follows
+        assert not shard.is_paused or hand_over is hand_over_in_shell  # which stops the server next
     else:  # the old primary must not acknowledge another write
         assert shard.is_paused or shard.follows[PRIMARY] == successor
     if successor and topology == "replication":
