@@ -9,9 +9,19 @@ is_declared() { declared_modules | cut -d ' ' -f 1 | grep -qxF "$1"; }
 # What the server's command line needs. During an upgrade, a container with the former image may lack a declared module.
 module_arguments() {
     local path arguments
+    bus_arguments
     { declared_modules; modules_by_hand; } | while read -r path arguments; do
         if [ -f "$path" ]; then echo "--loadmodule $path $arguments"; elif [ -n "$path" ]; then say "there is no module $path" >&2; fi
     done
+}
+
+# From Redis 8.12 on, a cluster does not start with a bus without TLS unless this option says so, and older servers reject the option.
+# So the program itself is searched for it. The bus is reachable only in the stack's own network.
+bus_arguments() {
+    local option=cluster-bus-port-protected-mode
+    if [ "$TOPOLOGY" = cluster ] && ! grep -q "^$option " "$shared/declared.conf" && grep -qF "$option" "$(server_binary)"; then
+        echo "--$option no"
+    fi
 }
 
 modules_by_hand() {

@@ -184,7 +184,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
     _require_source(plan, is_new=not (is_kept or any(own_containers(plan, state))))
     if changing or is_kept or any(_lowers_memory(engines[one.docker_host], one, plan) for one in states):
         _require_fitting_data(client, engines, states, plan, replaced, former_limit)
-    if parameter_trial.is_due(plan, state) and (refusal := parameter_trial.refusal(client, plan)):
+    if (replaced or parameter_trial.is_due(plan, state)) and (refusal := parameter_trial.refusal(client, plan)):
         _refuse(stack, (refusal,))
 
     order = replacement_order(plan, known)

@@ -1,10 +1,13 @@
-"""Starts a temporary server with the declared parameters, users, modules and limits, before any node gets them.
+"""Starts a temporary node of the planned image, with its whole configuration, before any real node gets either of them.
 
-A value that the server refuses would otherwise be in the file of every node, and each would fail at its next start. The lists in
-topologies/node/parameters/ find most of that without a server. This finds the rest, with any image, in preview too.
+A setting that the server refuses would otherwise be in the file of every node, and each would fail at its next start. The lists
+in topologies/node/parameters/ find most of that without a server. This finds the rest, with any image, in preview too. The
+temporary node runs the real start script. It has no network, and its passwords and certificates are valid nowhere else.
 """
 
-from collections.abc import Sequence
+import re
+import shlex
+from collections.abc import Mapping, Sequence
 
 import docker
 from docker.errors import APIError
@@ -13,20 +16,23 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import MIB, ContainerDescription, Mount, temporary_container
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.node_containers import relevant_lines
-from topologies.plan.config_files import as_file
-from topologies.plan.nodes import PARAMETERS_LABEL, Plan
-from topologies.plan.redis_conf_parameters import data_node_parameters
+from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
+from topologies.plan.config_files import CONFIG, DATA, SCRIPTS, shared_files, stack_files, start_command
+from topologies.plan.nodes import PARAMETERS_LABEL, Plan, PlannedNode
+from topologies.security.acl_rules import user_names
+from topologies.security.node_certificates import renewed
+from topologies.security.password_generations import credentials
 from topologies.waiting import Wait
 
 PARAMETER_TRIAL = "parameter-trial"
 """Purpose of the container that this module creates."""
-TRIAL_SECONDS = 15.0
+TRIAL_SECONDS = 60.0
 POLL_SECONDS = 0.05
 LIMIT_REFUSED = "error setting rlimit"
-READY = "Ready to accept connections"
+READY = {"data": "Ready to accept connections", "sentinel": "Sentinel ID is"}
 FOLDER = "/tmp"  # noqa: S108 - inside the container
 START_SERVER = '"$(command -v redis-server || command -v valkey-server)" trial.conf $modules'
-SCRIPT = f'printf "%s" "$0" > trial.conf; exec {START_SERVER}'
+SCRIPT = 'while [ $# -gt 0 ]; do mkdir -p "${1%/*}" && printf %s "$2" > "$1" || exit; shift 2; done; eval "exec $0"'
 
 
 def has_changed(plan: Plan, state: EngineState) -> bool:
@@ -42,13 +48,27 @@ def is_due(plan: Plan, state: EngineState) -> bool:
 
 
 def refusal(client: docker.DockerClient, plan: Plan) -> str | None:
-    """Why the planned image does not start with the declared parameters; None when it starts.
+    """Why the planned image does not start as a data node or as a sentinel; None when both start."""
+    passwords, certificates = credentials(user_names(plan.spec), {}, {})["passwords"], NO_CERTIFICATES
+    if plan.spec.tls.is_on:
+        issued = renewed({"stack": plan.stack, "names": certified_names(plan)}, {})
+        certificates = NodeCertificates(issued["ca"], issued["nodes"])
+    files = shared_files() | stack_files(plan, passwords, certificates)
+    refusals = (_refusal_of(client, plan, node, files) for node in (plan.data_nodes[0], *plan.sentinels[:1]))
+    return next(filter(None, refusals), None)
 
-    A server that neither starts nor ends within 15 s proves nothing, so it is accepted.
-    """
-    users = {f"user {name}": f"off {rules}" for name, rules in plan.spec.users.items()}
-    configuration = as_file({**data_node_parameters(plan.spec), **users, "dir": FOLDER, "logfile": ""})
-    with temporary_container(client, trial_description(plan, SCRIPT, [configuration])) as container:
+
+def trial_arguments(node: PlannedNode, files: Mapping[str, str]) -> list[str]:
+    """The arguments of SCRIPT: the node's command, and then the path and the text of each file that the node reads."""
+    own = {path: text for path, text in files.items() if path.partition("/")[0] in (SCRIPTS, node.kind, node.name)}
+    own[f"{node.name}/node.env"] += "PEERS='' SHARD_PEERS=''\n"  # it has no network, so it must not wait for them
+    texts = [shlex.join(start_command(node)), *(word for path, text in own.items() for word in (f"{CONFIG}/{path}", text))]
+    return [re.sub(rf"(?<![\w/]){CONFIG}/", f"{FOLDER}{CONFIG}/", text) for text in texts]
+
+
+def _refusal_of(client: docker.DockerClient, plan: Plan, node: PlannedNode, files: Mapping[str, str]) -> str | None:
+    description = trial_description(plan, SCRIPT, trial_arguments(node, files), [Mount(None, DATA, writable=True)])
+    with temporary_container(client, description) as container:
         try:
             container.start()
         except APIError as error:
@@ -58,20 +78,21 @@ def refusal(client: docker.DockerClient, plan: Plan) -> str | None:
                 f"limits.files is {plan.spec.limits.files}, which is more open files than this Docker engine allows, so no node "
                 "would start. Choose less, or raise the engine's own limit (LimitNOFILE of its service) and restart it"
             )
-        wait = Wait("a server with the declared parameters", TRIAL_SECONDS, POLL_SECONDS)
+        declared = "modules, parameters and users" if plan.spec.engine.modules else "parameters and users"
+        what = f"with the declared {declared}" if node.kind == "data" else "as a sentinel"
+        wait, log = Wait("a server with the declared parameters", TRIAL_SECONDS, POLL_SECONDS), ""
         while wait.pause():
             container.reload()
             log = container.logs(tail=60).decode(errors="replace")
-            if READY in log:
+            if READY[node.kind] in log:
                 return None
             if container.status == "exited":
-                declared = "modules, parameters and users" if plan.spec.engine.modules else "parameters and users"
-                return f"{plan.image} does not start with the declared {declared}: {relevant_lines(log)}"
-    return None
+                return f"{plan.image} does not start {what}: {relevant_lines(log)}"
+    return f"{plan.image} did not start {what} within {TRIAL_SECONDS:.0f} s: {relevant_lines(log)}"
 
 
 def trial_description(plan: Plan, script: str, arguments: Sequence[str], mounts: Sequence[Mount] = ()) -> ContainerDescription:
-    """A container without network or password, limited like a node. The script runs in FOLDER, and may use START_SERVER."""
+    """A container without network, limited like a node. The script runs in FOLDER, and may use START_SERVER."""
     return ContainerDescription(
         image=plan.image,
         command=["sh", "-c", f"cd {FOLDER} || exit; {script}", *arguments],
