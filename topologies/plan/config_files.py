@@ -104,6 +104,12 @@ def _acl_files(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Map
     }
 
 
+_UPDATE_EARLIER_SUPERVISOR = (
+    '[ -z "${server:-}" ] || [ -n "${RUN:-}" ] || { . "$scripts/earlier_release.sh" && take_over_supervisor; }\n'
+)
+"""A running supervisor reads no file but node.env again. This line gives one of an earlier release the current functions."""
+
+
 def _node_env(plan: Plan, node: PlannedNode) -> str:
     spec = plan.spec
     others = [other for other in plan.data_nodes if other.name != node.name]
@@ -134,8 +140,9 @@ def _node_env(plan: Plan, node: PlannedNode) -> str:
         "RESTART": spec.restart_policy,
         "FAILOVER_BOUND_SECONDS": failover_bound_seconds(spec),
         "FAILOVER_ON_CRASH": "yes" if node.kind == "data" and policy_of(spec).fails_over_at_once else "no",
+        "CORE_DUMPS": "yes" if spec.limits.core_dumps else "no",
     }
-    return "".join(f"{name}='{value}'\n" for name, value in values.items())
+    return "".join(f"{name}='{value}'\n" for name, value in values.items()) + _UPDATE_EARLIER_SUPERVISOR
 
 
 def stack_files(

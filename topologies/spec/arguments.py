@@ -189,6 +189,9 @@ class LimitsArgs(TypedDict, total=False):
     stop_timeout_seconds: int | str
     """time to stop before a node is killed. It must cover the handover (6 s), the server's own shutdown (10 s), with `rdb`
     or `both` saving maxmemory at 100 MB/s, and a margin"""
+    core_dumps: bool
+    """whether a server that crashes may write a core dump, which holds all data and passwords and delays the failover until
+    it is written. Turning it on takes effect at a node's next start"""
 
 
 class MemoryArgs(TypedDict, total=False):

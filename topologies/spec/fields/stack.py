@@ -257,6 +257,11 @@ class LimitsSpec(_Model):
         description="time to stop before a node is killed. It must cover the handover (6 s), the server's own shutdown (10 s), "
         "with `rdb` or `both` saving maxmemory at 100 MB/s, and a margin",
     )
+    core_dumps: bool = Field(
+        False,
+        description="whether a server that crashes may write a core dump, which holds all data and passwords and delays the "
+        "failover until it is written. Turning it on takes effect at a node's next start",
+    )
 
 
 class DataSpec(_Model):
