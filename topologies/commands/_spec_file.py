@@ -118,7 +118,8 @@ def deployed_from(project: SpecProject, file: str, name: str | None) -> SpecStac
     if users:
         raise UsageError(f"{file} is the spec of the stacks {', '.join(map(str, users))}; add `--stack {users[0]}`")
     raise UsageError(
-        f"{file} is not the spec of {f'stack {name}' if name else 'any stack'}; `redis-topologies ls` lists the stacks"
+        f"{file} is not the spec of {f'stack {name}' if name else 'any stack in your Pulumi state'}; `redis-topologies ls` lists "
+        "the stacks, also those of other users"
     )
 
 

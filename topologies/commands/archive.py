@@ -8,11 +8,13 @@ import typer
 from topologies.backup.point_in_time.extract_moment import archived, extracted_moment
 from topologies.backup.point_in_time.restore_plan import NodeArchive, ranges, restorable
 from topologies.backup.restore.by_copy import copy_into_closed_stack
+from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling
 from topologies.errors import UsageError
 from topologies.hosts.state_guard import current_access
+from topologies.provision.lifecycle.confirmation import confirm_replacing
 
 app = new_app(help=__doc__)
 
@@ -67,6 +69,7 @@ def restore(
     owner: Annotated[
         str | None, typer.Option("--owner", metavar="ID", help="Whose archive to read; `ranges` shows the owner ids.")
     ] = None,
+    yes: YesOption = False,
 ) -> None:
     """Restore the data that --stack held at the end of a given second, into a stack of any shape.
 
@@ -74,6 +77,8 @@ def restore(
     """
     second = second_of(at)
     target = current_access(stack.project.stack(to) if to else stack)
+    if replace:
+        confirm_replacing(target.origin, yes)
     with (
         telling() as (say, watch),
         extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),

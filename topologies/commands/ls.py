@@ -14,20 +14,26 @@ from topologies.health.observation import look
 from topologies.health.problem_types import StackState
 from topologies.hosts.docker_context import DockerEndpoint, use_endpoint
 from topologies.hosts.engine_affinity import engine_of
+from topologies.hosts.labelled_stacks import stacks_on_chosen_engine
 from topologies.pulumi_cli.failures import NoStack
 from topologies.servers.node_connections import Fleet
 from topologies.stack.find_project import find_project, project_for_files
+from topologies.stack.other_state import SHARING
 from topologies.stack.program_project import noted_programs
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 
 NOT_UP = "not up"
+OTHER_OWNER = "other owner"
 AT_ONCE = 4
 
 
 @dataclass(frozen=True)
 class Row:
-    """`source` is the spec file, or the folder of a Pulumi program. `state` is that of `status`, or NOT_UP."""
+    """`source` is the spec file, or the folder of a Pulumi program. `state` is that of `status`, or NOT_UP.
+
+    A stack of another Pulumi state has the state OTHER_OWNER, and no source.
+    """
 
     stack: str
     source: str
@@ -41,14 +47,19 @@ class Row:
 def main(as_json: JsonOption = False) -> ExitCode:
     """List the stacks of spec files, of the Pulumi program in this folder, and of programs used by earlier commands.
 
+    Stacks that other users have on the Docker engine are listed, too.
+
     Exits with 10 when a deployed stack is degraded or down, and with 20 when the state of one is unknown.
     """
     stacks, unreadable = known_stacks()
-    rows = [*rows_of(stacks), *unreadable]
+    others = rows_of_other_owners(stacks)  # first, because `rows_of` switches the Docker engine
+    rows = [*rows_of(stacks), *unreadable, *others]
     if as_json:
         print_json([asdict(row) for row in rows])
     elif rows:
         make_console().print(table(rows))
+        if others:
+            make_console().print(f"\n{SHARING}.")
     else:
         print("there is no stack yet; `redis-topologies init shop` writes a spec for one")
     states = {row.state for row in rows}
@@ -89,6 +100,24 @@ def rows_of(stacks: list[Stack]) -> list[Row]:
     return sorted(rows, key=lambda row: row.stack)
 
 
+def rows_of_other_owners(stacks: list[Stack]) -> list[Row]:
+    """The stacks on the selected Docker engine that are none of `stacks`."""
+    known = {stack.name: stack for stack in stacks}
+    rows = []
+    for found in stacks_on_chosen_engine():
+        if found.name not in known or not _may_be(known[found.name], found.owner):
+            verdict = f"of another Pulumi state (owner id {found.owner})" + ("" if found.nodes else "; only its data is left")
+            rows.append(Row(found.name, "", OTHER_OWNER, verdict, nodes=found.nodes))
+    return rows
+
+
+def _may_be(stack: Stack, owner: str) -> bool:
+    try:
+        return stack.owner == owner
+    except ToolkitError:  # a program's stack that is down; its own row tells any other reason
+        return True
+
+
 def _engine(stack: Stack) -> DockerEndpoint:
     return engine_of(stack.name, lambda: stack.owner)
 
@@ -117,7 +146,8 @@ def table(rows: list[Row]) -> Table:
     for name in ("stack", "topology", "engine", "nodes"):
         shown.add_column(name, no_wrap=True)
     shown.add_column("verdict", overflow="fold")
+    shown.add_column("declared in", overflow="fold")
     for row in rows:
-        verdict = Text(row.verdict, style="dim" if row.state == NOT_UP else COLOURS[StackState(row.state)])
-        shown.add_row(row.stack or row.source, row.topology, row.engine, str(row.nodes or ""), verdict)
+        verdict = Text(row.verdict, style="dim" if row.state in (NOT_UP, OTHER_OWNER) else COLOURS[StackState(row.state)])
+        shown.add_row(row.stack, row.topology, row.engine, str(row.nodes or ""), verdict, row.source)
     return shown

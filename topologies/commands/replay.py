@@ -17,6 +17,7 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.backup.restore.digest_check import not_compared
+from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.copy.stream import CopyProgress
@@ -27,6 +28,7 @@ from topologies.errors import InvalidInput, UsageError
 from topologies.hosts.state_guard import current_access
 from topologies.plural import plural
 from topologies.progress import Report
+from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.stack.inventory import Inventory, database_count
 
 SECONDS_BETWEEN_LINES = 5.0
@@ -42,6 +44,7 @@ def main(
     ],
     replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the stack holds now.")] = False,
     as_json: JsonOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Load the files into scratch servers, copy every key to the shard where it belongs, and compare digests."""
     if len({path.resolve() for path in files}) < len(files):
@@ -49,6 +52,8 @@ def main(
     access = current_access(stack)
     databases = database_count(access.inventory.parameters)
     snapshots = [snapshot_file(path, str(number), databases) for number, path in enumerate(files, start=1)]
+    if replace:
+        confirm_replacing(stack, yes)
     with telling() as (say, watch):
         for snapshot in snapshots:
             require_current(snapshot, access.inventory, say)

@@ -5,6 +5,7 @@ from typing import Annotated
 
 import typer
 
+from topologies.commands._chosen_stack import find_stack, note
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
@@ -12,8 +13,10 @@ from topologies.errors import UsageError
 from topologies.hosts.engine_affinity import on_its_engine
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
+from topologies.provision.lifecycle.confirmation import require_meant
 from topologies.stack import consent
 from topologies.stack.find_project import project_for_files
+from topologies.stack.intended_stack import note_about
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.stack_config import SPEC_KEY
 
@@ -32,7 +35,9 @@ def main(
     accept_loss: Annotated[
         bool, typer.Option("--accept-loss", help="Go on even if data or a quorum could be lost. For this update only.")
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before nodes or users are removed.")] = False,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Do not ask before nodes or users are removed, or a stack is adopted.")
+    ] = False,
 ) -> int:
     """Create a stack from the spec in FILE, or bring it to what is declared. Other options go to `pulumi up`.
 
@@ -48,7 +53,13 @@ def main(
         return bring_up_program(project, options, stack, changes, accept_loss)
     if SPEC_KEY in changes and not file:
         raise UsageError("name another spec as an argument: `redis-topologies up FILE --stack NAME`")
-    target = on_its_engine(stack_of_file(project, file, stack) if file else project.stack(stack))
+    if file:
+        target = on_its_engine(stack_of_file(project, file, stack))
+    else:
+        target = find_stack(project, stack)
+        if accept_loss:
+            require_meant(target)
+        note(note_about(target))
     if accept_loss:
         target.home.variables[consent.VARIABLE] = target.name
     return bring_up(target, options, changes, Path(file).resolve() if file else None, may_switch_file=stack is not None)

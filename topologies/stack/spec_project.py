@@ -34,6 +34,10 @@ BUILT_IN_FILES = {
 }
 
 
+class NoStackYet(UsageError):
+    """--stack is missing, and the project has no stack."""
+
+
 def built_in_folder() -> Path:
     return state_folder() / "project"
 
@@ -114,10 +118,11 @@ class SpecProject(Project):
         if len(stacks) == 1 or len(here := self.stacks_in(Path.cwd())) != 1:
             here = stacks
         if len(here) == 1:
+            here[0].is_implied = True
             return here[0]
         if stacks:
             raise UsageError(f"--stack is missing; there are these stacks: {', '.join(map(str, stacks))}")
-        raise UsageError(f"--stack is missing, and there is no stack yet; {self.how_to_begin()}")
+        raise NoStackYet(f"--stack is missing, and there is no stack yet; {self.how_to_begin()}")
 
     def how_to_begin(self, name: str = "shop") -> str:
         """Advice for a user who has named no existing stack."""
@@ -131,6 +136,8 @@ class SpecStack(Stack):
     """A stack whose configuration names a spec file, and overrides single fields of it."""
 
     project: SpecProject
+    is_implied = False
+    """Whether a command has chosen it because --stack was left out."""
 
     def __init__(self, name: str, project: SpecProject) -> None:
         super().__init__(name, project)

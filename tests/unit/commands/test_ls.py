@@ -12,6 +12,7 @@ from topologies.commands import ls
 from topologies.commands._command import exit_code
 from topologies.errors import Unreachable
 from topologies.health.verdict import verdict
+from topologies.hosts.labelled_stacks import LabelledStack
 from topologies.pulumi_cli.failures import NoStack
 
 INVENTORY = inventory_of("cluster")
@@ -25,7 +26,8 @@ def stack(name, outputs=("inventory",), error=None, silent_nodes=()):
 
     seen = observed(INVENTORY, formed(INVENTORY) | {node: silent(node) for node in silent_nodes})
     access = SimpleNamespace(inventory=INVENTORY, seen=seen)
-    return SimpleNamespace(name=name, project=SimpleNamespace(folder=Path("/srv")), outputs=read, access=lambda: access)
+    project = SimpleNamespace(folder=Path("/srv"))
+    return SimpleNamespace(name=name, owner="own", project=project, outputs=read, access=lambda: access)
 
 
 STACKS = {
@@ -70,3 +72,14 @@ def test_the_exit_code_is_that_of_the_worst_stack_that_is_up(listed, kinds, code
 def test_without_stacks_it_says_how_to_begin(listed):
     assert "redis-topologies init" in listed([])[1]
     assert json.loads(listed([], "--json")[1]) == []
+
+
+def test_stacks_of_other_states_are_listed_and_leave_the_exit_code_alone(listed, monkeypatch):
+    found = [LabelledStack("a", "own", 6, ()), LabelledStack("c", "theirs", 3, ()), LabelledStack("x", "theirs", 0, ("data",))]
+    monkeypatch.setattr(ls, "stacks_on_chosen_engine", lambda: found)
+    code, text = listed(["ok", "taken down"], "--json")
+    assert code == 0
+    assert [(row["stack"], row["state"], row["nodes"]) for row in json.loads(text)] == [
+        ("a", "ok", 6), ("c", "not up", 0), ("c", "other owner", 3), ("x", "other owner", 0)
+    ]  # fmt: skip
+    assert "sudo and cron" in listed([])[1] and "no stack yet" not in listed([])[1]

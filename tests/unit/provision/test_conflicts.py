@@ -168,7 +168,7 @@ def test_kept_data_with_another_shard_count_is_refused_with_the_choices() -> Non
     plan = plan_of()
     (problem,) = problems(plan, engine_with(plan, volumes=kept(plan, shards="5")))
     assert "it was written with 5 shards, the spec says 3" in problem
-    assert problem.endswith("redis-topologies down --stack shop --data delete")
+    assert problem.endswith("`redis-topologies down --stack shop --data delete`")
 
 
 def test_kept_data_of_a_newer_engine_is_refused() -> None:
@@ -275,7 +275,7 @@ def test_hosts_in_one_swarm_take_a_plan_and_others_are_told_to_join() -> None:
     plan = plan_of("cluster", tls="required", hosts=HOSTS)
     assert problems(plan, *hosts_with(plan)) == ()
     (without,) = problems(plan, *hosts_with(plan, b={"swarm": ""}))
-    assert "b manages none; run redis-topologies hosts join --stack shop" in without
+    assert "b manages none; run `redis-topologies hosts join --stack shop`" in without
     (headless,) = problems(plan, *hosts_with(plan, b={"swarm": "", "lacks_leader": True}))
     assert "the swarm has no leader" in headless
     (different,) = problems(plan, *hosts_with(plan, b={"swarm": "s2"}))

@@ -1,12 +1,14 @@
 """Which removals `up` asks the user to confirm."""
 
 import sys
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.provision.lifecycle.removals import may_go_on, removals
+from topologies.provision.lifecycle.confirmation import Declined
+from topologies.provision.lifecycle.removals import confirm_removals, removals
 from topologies.spec.fields.stack import Spec
 
 DEPLOYED = inventory_of("sentinel", replicas=2, users={"reports": "+get"})
@@ -20,12 +22,12 @@ def test_nodes_and_users_that_the_spec_lacks_are_named():
 
 
 @pytest.mark.parametrize(
-    ("is_terminal", "options", "answer", "expected"),
-    [(True, [], "y", True), (True, [], "", False), (True, ["--yes"], "n", True), (False, [], "n", True)],
+    ("is_terminal", "yes", "answer", "goes_on"),
+    [(True, False, "y", True), (True, False, "", False), (True, True, "n", True), (False, False, "n", True)],
 )
-def test_only_a_user_at_a_terminal_is_asked(is_terminal, options, answer, expected, monkeypatch):
+def test_only_a_user_at_a_terminal_is_asked(is_terminal, yes, answer, goes_on, monkeypatch):
     stack = SimpleNamespace(access=lambda: SimpleNamespace(inventory=DEPLOYED))
-    monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: is_terminal))
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: is_terminal)
-    monkeypatch.setattr("builtins.input", lambda _: answer)
-    assert may_go_on(stack, Spec(topology="standalone"), options) is expected
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: is_terminal, readline=lambda: answer))
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: is_terminal)
+    with nullcontext() if goes_on else pytest.raises(Declined):
+        confirm_removals(stack, Spec(topology="standalone"), yes)

@@ -2,6 +2,7 @@
 
 import io
 import os
+import sys
 import tarfile
 from contextlib import nullcontext
 from functools import partial
@@ -13,12 +14,14 @@ from docker.errors import APIError
 
 from tests.unit.observations import inventory_of, observed, server
 from tests.unit.projects import program
-from topologies.errors import Busy, ExitCode, InvalidInput, ToolkitError, UsageError
+from topologies.errors import Busy, ExitCode, InvalidInput, NotOurs, ToolkitError, UsageError
 from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
+from topologies.hosts.labelled_stacks import LabelledStack
 from topologies.paths import PROJECT_FOLDER
-from topologies.provision.lifecycle import bring_up, recovery
+from topologies.provision.lifecycle import bring_up, other_owners, recovery
 from topologies.provision.lifecycle import take_down as module
+from topologies.provision.lifecycle.confirmation import Declined
 from topologies.provision.lifecycle.program_stacks import Created, created_in_state
 from topologies.provision.lifecycle.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
 from topologies.provision.lifecycle.take_down import NETWORK_TYPE, take_down
@@ -37,6 +40,7 @@ class Engine:
         self.given_up: dict[str, list[str]] = {}
         """What had been done when the migration into a stack was given up."""
         self.forgotten: list[str] = []
+        self.namesakes: list[LabelledStack] = []
         self.api = self
         container = SimpleNamespace(
             status="running",
@@ -94,6 +98,9 @@ def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Any) -> Engine:
     made.containers = Containers(made)  # type: ignore[attr-defined]
     monkeypatch.setattr(recovery, "docker_client", lambda host: made if host == "local" else None)
     monkeypatch.setattr(PulumiStack, "exists", lambda _: False)
+    monkeypatch.setattr(PulumiStack, "export", lambda _: {})
+    monkeypatch.setattr(module, "describe", lambda stack: f"stack {stack}: 5 keys")
+    monkeypatch.setattr(other_owners, "labelled_stacks", lambda *_: made.namesakes)
     monkeypatch.setattr(module, "require_complete_source", lambda _: None)
     monkeypatch.setattr(module, "require_current_state", lambda _: None)
     monkeypatch.setattr(module.StateGuard, "require_current", lambda _: None)
@@ -114,6 +121,25 @@ def test_volumes_go_only_when_the_data_is_given_up(engine: Engine) -> None:
     assert take_down(cluster(), "delete") == ExitCode.OK
     assert engine.done[-1] == "remove volume"
     assert engine.given_up == {"cluster": engine.done}
+
+
+def test_nothing_is_touched_before_the_user_has_agreed(engine: Engine, monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(isatty=lambda: True, readline=lambda: "\n"))
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    with pytest.raises(Declined):
+        take_down(cluster(), "delete")
+    assert "this deletes the data of stack cluster: 5 keys" in capsys.readouterr().err
+    assert take_down(cluster(), "delete", dry_run=True) == take_down(cluster(), "delete", ["--preview-only"]) == ExitCode.OK
+    assert engine.done == []
+    assert take_down(cluster(), "delete", ["--yes"]) == ExitCode.OK
+    assert engine.done[-1] == "remove volume"
+
+
+def test_the_stack_of_another_state_is_not_reported_as_taken_down(engine: Engine) -> None:
+    engine.namesakes = [LabelledStack("cluster", "ffffffffffff", 6, ("data",))]
+    with pytest.raises(NotOurs, match="belongs to another Pulumi state"):
+        take_down(cluster(), "delete")
+    assert engine.done == []
 
 
 def test_a_stack_with_the_only_complete_copy_is_not_taken_down(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,14 +8,16 @@ from topologies.errors import ExitCode, UsageError
 from topologies.hosts.docker_client import use_no_certificates
 from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.progress import Report
+from topologies.provision.lifecycle.confirmation import Declined, has_yes
 from topologies.provision.lifecycle.healing import finish_healing, heal
+from topologies.provision.lifecycle.other_owners import confirm_adoption
 from topologies.provision.lifecycle.recovery import (
     StackState,
     open_engines,
     recover,
     require_same_machines,
 )
-from topologies.provision.lifecycle.removals import may_go_on
+from topologies.provision.lifecycle.removals import confirm_removals
 from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
 from topologies.provision.lifecycle.update_hosts import (
     clean_former_places,
@@ -55,17 +57,16 @@ def bring_up(
         take_over_settings(stack, _report, None if may_switch_file else file)
         changes = {**(changes or {}), **({SPEC_KEY: str(file)} if file and not _has_spec(stack, file) else {})}
         spec = stack.spec(changes)
-        if not may_go_on(stack, spec, options):
-            _report("nothing was changed")
-            return ExitCode.INTERRUPTED
+        confirm_removals(stack, spec, has_yes(options))
         if not spec.hosts:
             use_no_certificates()
         absent = leave_out_silent_hosts(stack, spec)
-        undo = undo_advice(stack, changes)
+        undo, former_owner = undo_advice(stack, changes), stack.settings().get(OWNER_KEY)
         with stack.home.deriving_key():
             _configure(stack, changes)
         if changes.keys() & {OWNER_KEY, SPEC_KEY}:  # they decide where the stack is found
             require_current_state(stack)
+        _confirm_adoption(stack, former_owner, has_yes(options))
         state = recover(stack)
         require_same_machines(stack, state, spec.hosts)
         clean_newcomers(stack, spec, state)
@@ -111,6 +112,15 @@ def take_over_settings(stack: SpecStack, report: Report, file: Path | None = Non
         return
     for line in deployed_settings.describe(changes):
         report(f"taken over from the deployed stack: {line}")
+
+
+def _confirm_adoption(stack: SpecStack, former_owner: str | None, yes: bool) -> None:
+    """Unless the user agrees, the owner id does not stay: it would let the next `down` delete the other owner's data."""
+    try:
+        confirm_adoption(stack, yes)
+    except (Declined, KeyboardInterrupt):
+        stack.override({OWNER_KEY: former_owner})
+        raise
 
 
 def _has_spec(stack: SpecStack, file: Path) -> bool:

@@ -1,17 +1,15 @@
 """Asks for confirmation before `up` removes nodes or users. Pulumi runs without a preview, so it would not ask."""
 
 import sys
-from collections.abc import Sequence
 
 from topologies.errors import Unreachable
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import make_plan
+from topologies.provision.lifecycle.confirmation import confirm
 from topologies.security.acl_rules import user_names
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.stack import Stack
-
-YES_OPTIONS = frozenset({"--yes", "--yes=true", "-y"})
 
 
 def removals(deployed: Inventory, spec: Spec) -> list[str]:
@@ -24,18 +22,13 @@ def removals(deployed: Inventory, spec: Spec) -> list[str]:
     return [f"{kind}: {', '.join(names)}" for kind, names in gone.items() if names]
 
 
-def may_go_on(stack: Stack, spec: Spec, options: Sequence[str]) -> bool:
-    """Ask to confirm any removals, and return False if the user declines. Does not ask with --yes or without a terminal."""
-    if YES_OPTIONS & {*options} or not (sys.stdin.isatty() and sys.stdout.isatty()):
-        return True
+def confirm_removals(stack: Stack, spec: Spec, yes: bool) -> None:
+    """At a terminal, name what the update removes, and ask. Raises Declined."""
+    if yes or not sys.stdin.isatty():
+        return
     try:
         lines = removals(stack.access().inventory, spec)
     except Unreachable:  # the stack is not up; any other cause will stop the update too
-        return True
-    if not lines:
-        return True
-    print("\n  ".join((f"up: this update removes from stack {stack}", *lines)))
-    try:
-        return input("Remove them? [y/N] ").strip().lower() in ("y", "yes")
-    except EOFError:
-        return False
+        return
+    if lines:
+        confirm("\n  ".join((f"up: this update removes from stack {stack}", *lines)), "Remove them?", yes)

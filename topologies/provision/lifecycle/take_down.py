@@ -24,25 +24,32 @@ from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.migration.release import give_up, require_complete_source
 from topologies.provision.lifecycle.bring_up import take_over_settings
+from topologies.provision.lifecycle.confirmation import confirm, describe, has_yes
+from topologies.provision.lifecycle.other_owners import namesakes, require_own
 from topologies.provision.lifecycle.program_stacks import created_by_program
 from topologies.provision.lifecycle.recovery import (
     CREDENTIALS_TYPE,
     StackState,
     labels_of,
     open_engines,
+    parse_state,
     recover,
     remove_unknown,
     volumes_of,
 )
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
+from topologies.pulumi_cli.failures import NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.servers.node_connections import Fleet
 from topologies.stack import kept
+from topologies.stack.absent_hosts import absent_hosts
+from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.lock import UPDATE
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import choose
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+from topologies.stack.state_resources import own_resources
 
 Data = Literal["keep", "delete"]
 NETWORK_TYPE = "docker:index/network:Network"
@@ -52,47 +59,88 @@ LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
 """Types of resources that exist in the state alone."""
 
 
-def take_down(stack: SpecStack, data: Data, options: Sequence[str] = ()) -> int:
+def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run: bool = False) -> int:
     """Run `pulumi destroy` with `options` on the user's terminal; returns one of our exit codes.
 
-    Raises Busy while another process changes the stack, UsageError when it cannot keep data that it is to keep.
+    Raises Busy while another process changes the stack, NotOurs if it belongs to another Pulumi state, and UsageError if data
+    that is to be kept would be lost.
     """
-    home = stack.home
     with stack.locks.hold(UPDATE):
-        if home.exists():
+        is_known = stack.home.exists()
+        if is_known:
             require_current_state(stack)
             take_over_settings(stack, _report)
-            state = recover(stack, keeps_data=data == "keep")
-            engines = open_engines(stack, state)
-            if not state.engines:
-                use_no_certificates()
-            before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
-            require_complete_source(stack.name)
-            if data == "keep":
-                _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
-                kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
-            again = f"`redis-topologies down --stack {stack}{' --data delete' if data == 'delete' else ''}`"
-            destroy = partial(run_update, home, ["destroy", "--yes", *options], _report, again)
-            code = _destroy(destroy, home, engines, {stack: None})
-            if code == ExitCode.INTERRUPTED:
-                _report(f"interrupted; {again} continues from here")
-            if code != ExitCode.OK or PREVIEW_ONLY in options:
-                return code
-            if data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
-                print(f"down: deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
-        else:
+        engines = _engines_before(stack, is_known)
+        if not (is_known and own_resources(stack.home.export(), stack.name)):
+            require_own(stack, engines)
+        if not is_known:
             stack.require_declared()
+        is_preview = dry_run or PREVIEW_ONLY in options
+        _confirm({stack: None}, engines, data, is_preview or has_yes(options), dry_run)
+        if dry_run:
+            return ExitCode.OK
+        if is_known:
+            if (code := _destroy_stack(stack, engines, data, options)) != ExitCode.OK:
+                return code
+        elif not is_preview:
             if data == "delete":
                 require_complete_source(stack.name)
-            print(f"down: the backend has no stack {stack}")
+            _report(f"the backend has no stack {stack}")
             # A stack that was removed from the backend alone has left its containers and network.
-            engines = open_engines(stack, StackState())
             remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
-        _handle_volumes(engines, stack, data, f"redis-topologies down --stack {stack} --data delete")
+        if not is_preview:
+            _handle_volumes(engines, stack, data, f"redis-topologies down --stack {stack} --data delete")
     return ExitCode.OK
 
 
-def take_down_program(project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None) -> int:
+def _engines_before(stack: SpecStack, is_known: bool) -> list[docker.DockerClient]:
+    """The stack's engines by its state as it is. Nothing is repaired yet, because a repair may remove containers."""
+    return open_engines(stack, parse_state(stack.home.export(), absent_hosts(stack.home)) if is_known else StackState())
+
+
+def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], data: Data, options: Sequence[str]) -> int:
+    home = stack.home
+    if not recover(stack, keeps_data=data == "keep").engines:
+        use_no_certificates()
+    before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
+    require_complete_source(stack.name)
+    if data == "keep":
+        _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
+        kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
+    again = f"`redis-topologies down --stack {stack}{' --data delete' if data == 'delete' else ''}`"
+    code = _destroy(partial(run_update, home, ["destroy", "--yes", *options], _report, again), home, engines, {stack: None})
+    if code == ExitCode.INTERRUPTED:
+        _report(f"interrupted; {again} continues from here")
+    elif data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
+        _report(f"deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
+    return code
+
+
+def _confirm(
+    owners: Mapping[Stack, str | None], engines: Sequence[docker.DockerClient], data: Data, yes: bool, dry_run: bool
+) -> None:
+    """Name the stacks whose data is deleted, and ask at a terminal. A dry run names the other stacks, too."""
+    present = [stack for stack, owner in owners.items() if volumes_of(engines, stack, owner)]
+    losing = [stack for stack in present if data == "delete" or _deletes_on_destroy(stack)]
+    if dry_run:
+        for stack in present:
+            _report(f"would remove the containers and {'delete' if stack in losing else 'keep'} the data of {describe(stack)}")
+        _report("this was a dry run, so nothing was changed")
+    elif losing:
+        confirm("\n".join(f"down: this deletes the data of {describe(stack)}" for stack in losing), "Delete it?", yes)
+
+
+def _deletes_on_destroy(stack: Stack) -> bool:
+    try:
+        deployed = deployed_spec(stack.home.export(), stack.name)
+    except NoStack:
+        return False
+    return deployed is not None and deployed.data.on_destroy == "delete"
+
+
+def take_down_program(
+    project: ProgramProject, data: Data, options: Sequence[str] = (), name: str | None = None, dry_run: bool = False
+) -> int:
     """Take down everything in a user's Pulumi program. Raises UsageError if `name` is given and is not its only stack."""
     home = project.home
     created = created_by_program(home, home.export())
@@ -108,15 +156,20 @@ def take_down_program(project: ProgramProject, data: Data, options: Sequence[str
     with ExitStack() as locks:
         for stack in owners:
             locks.enter_context(stack.locks.hold(UPDATE))
-        return _destroy_program(project, owners, created.engines, data, options)
+        engines = [docker_client(address) for address in created.engines]
+        _confirm(owners, engines, data, PREVIEW_ONLY in options or has_yes(options), dry_run)
+        return ExitCode.OK if dry_run else _destroy_program(project, owners, engines, data, options)
 
 
 def _destroy_program(
-    project: ProgramProject, owners: Mapping[Stack, str], addresses: Sequence[str], data: Data, options: Sequence[str]
+    project: ProgramProject,
+    owners: Mapping[Stack, str],
+    engines: Sequence[docker.DockerClient],
+    data: Data,
+    options: Sequence[str],
 ) -> int:
     home = project.home
     delete = shlex.join((PROGRAM, "down", "--data", "delete", "--project", str(project.folder), "--pulumi-stack", str(home.name)))
-    engines = [docker_client(address) for address in addresses]
     for stack, owner in owners.items():
         StateGuard(home, stack.name, owner, engines).require_current()
         require_complete_source(stack.name)
@@ -259,6 +312,10 @@ def _handle_volumes(
     if names:
         print(f"down: deleted the volumes {', '.join(names)}")
     if data == "delete":
+        if others := [name for found in namesakes(engines, stack.name) for name in found.volumes]:
+            _report(f"these volumes have the label of another owner, so they stay: {', '.join(others)}")
+        elif not names:
+            _report(f"no data volume of stack {stack} is left")
         kept.forget(stack.home, stack.name)
         forget_engine(stack.name, owner or stack.owner)
     _end_migration(stack.name)

@@ -16,6 +16,7 @@ from topologies.provision.preflight.existing_nodes import own_containers
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
 from topologies.spec.fields.stack import LOOPBACK
 from topologies.stack.inventory import database_limit
+from topologies.stack.other_state import adoption_cost, of_other_state
 
 
 def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str, ...]:
@@ -69,14 +70,12 @@ def _foreign_objects(plan: Plan, state: EngineState) -> Iterator[str]:
             owners.add(owner)
     for owner in sorted(owners):
         adopt = (
-            f'if only its data is left, data={{"adopt_owner": "{owner}"}} adopts that'
+            f'If only its data is left, data={{"adopt_owner": "{owner}"}} adopts that'
             if plan.resource_prefix
-            else f"adopt it: `redis-topologies up --stack {plan.stack} --set owner={owner}`"
+            else f"Only if that state is lost, adopt the stack. Unless you have its passphrase, {adoption_cost(plan.stack)}: "
+            f"`redis-topologies up --stack {plan.stack} --set owner={owner}`"
         )
-        yield (
-            f"this Docker engine already has a stack {plan.stack}, made by another Pulumi backend. If it is yours, {adopt}; else "
-            "give this stack another name"
-        )
+        yield f"{of_other_state(plan.stack, owner)}.\n    For a second stack, choose another name.\n    {adopt}"
 
 
 def _addresses(plan: Plan, state: EngineState) -> Iterator[str]:
@@ -138,7 +137,8 @@ def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
         yield f"{NO_LEADER}; `redis-topologies hosts check --stack {plan.stack}` tells more"
     elif without or len({state.swarm for state in states}) > 1:
         what = f"{', '.join(without)} manage{'s' * (len(without) == 1)} none" if without else "they manage different ones"
-        yield f"the hosts need a common swarm for their network, but {what}; run redis-topologies hosts join --stack {plan.stack}"
+        join = f"`redis-topologies hosts join --stack {plan.stack}`"
+        yield f"the hosts need a common swarm for their network, but {what}; run {join}"
 
 
 def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
@@ -207,7 +207,7 @@ def _kept_data(plan: Plan, state: EngineState) -> Iterator[str]:
     )
     choices = (
         "change the spec to fit, or use another stack name, or delete the data: "
-        f"redis-topologies down --stack {plan.stack} --data delete"
+        f"`redis-topologies down --stack {plan.stack} --data delete`"
     )
     is_up = any(found.labels.get(f"{LABEL_PREFIX}.shard", "0") != "0" for found in own_containers(plan, state))
     misfits = [_unreadable, of_more_databases] if is_up else [_of_another_shape, _unreadable, of_more_databases]
@@ -261,7 +261,7 @@ def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
             for reason in of_more_databases(plan, volume):
                 yield (
                     f"{nodes[volume.name].name} is stopped, so it cannot say which of its databases hold keys: {reason}; "
-                    f"start it first (docker start {nodes[volume.name].container})"
+                    f"start it first (`docker start {nodes[volume.name].container}`)"
                 )
     reasons = {nodes[volume.name].name: reason for volume in known for reason in _unreadable(plan, volume)}
     if not reasons:
