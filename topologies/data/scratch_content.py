@@ -40,7 +40,7 @@ class SnapshotFile:
     """Files that are copied into the server's container. `name` is short and plain, `source` identifies the content.
 
     They are loaded as append-only files, even an RDB file: the loader for those ignores whatever follows the RDB.
-    `databases` is how many their server had.
+    `databases` is how many their server had. With `may_be_cut`, their server may have died within its last command.
     """
 
     name: str
@@ -48,6 +48,7 @@ class SnapshotFile:
     files: DataFiles
     parts: tuple[SnapshotPart, ...]
     databases: int = DEFAULT_DATABASES
+    may_be_cut: bool = False
 
 
 @dataclass(frozen=True)

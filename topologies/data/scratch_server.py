@@ -293,7 +293,8 @@ def _settings(password: str, content: Content | None) -> dict[str, str]:
         if content.append_only_folder:
             settings |= {"appendonly": "yes", "appenddirname": content.append_only_folder}
     elif isinstance(content, SnapshotFile):
-        settings |= {"appendonly": "yes", "appenddirname": AOF_FOLDER, "aof-load-truncated": "no"}
+        accepts_cut = "yes" if content.may_be_cut else "no"
+        settings |= {"appendonly": "yes", "appenddirname": AOF_FOLDER, "aof-load-truncated": accepts_cut}
     return settings
 
 

@@ -24,6 +24,7 @@ from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.drills.history import HistoryFile, read_history
 from topologies.drills.judge.evaluate import Criteria, judge_history
 from topologies.drills.judge.objectives import objectives_of, policy_of
+from topologies.drills.kept_files import remove_own_kept_files, undecided_folders
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import Load, adapt_load
 from topologies.drills.load.processes import LoadProcesses, LoadRequest, start_load
@@ -133,12 +134,15 @@ class DrillRunner:
                 observation = steady_state.save_files(self._access, observation)
             steady_state.require_other_copies(observation, self._access.inventory, ends_all)
         self._note_drift(observation)
+        kept_before = undecided_folders(self._access)
         with self._new_history() as history:
             for number in range(1, self._request.repetitions + 1):
                 self._run_repetition(number, history)
                 if self._problems:
                     break
         self._hand_back()
+        if not self._problems:
+            self._notes += remove_own_kept_files(self._access, kept_before)
         repetitions = judge_history(lambda: read_history(history.path), self._criteria)
         circumstances = self._circumstances(started)
         return write_up(circumstances, repetitions, _now(), self._problems, self._notes, self._interrupted, self._commands)

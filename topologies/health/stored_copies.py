@@ -1,18 +1,33 @@
 """The copies of the data on the nodes' volumes: how old the live files are, and which replaced ones were kept."""
 
+import re
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from pathlib import PurePosixPath
+from typing import Literal, cast, get_args
 
 from topologies.byte_sizes import format_bytes
 from topologies.errors import ToolkitError
 from topologies.health.observation import Observation
+from topologies.health.problem_types import PlainProblem
+from topologies.health.verdict import StackVerdict
 from topologies.hosts.node_containers import DATA, Containers
 from topologies.stack.inventory import Inventory, NodeEntry
 
+KEPT_FILES = "kept_files"
+"""A kind of problem; part of the `--json` output."""
+MERGE = "redis-topologies kept merge --stack {stack}"
+Verdict = Literal["lacking", "unknown", "covered", "merged"]
+
 _KEPT = f"{DATA}/kept"
-_LIST_KEPT = f"du -skl {_KEPT}/* 2>/dev/null || :"
+_LIST_KEPT = f"""\
+for folder in {_KEPT}/*; do
+    [ -d "$folder" ] || continue
+    written=$(stat -c %Y "$folder"/appendonlydir/*.aof "$folder"/*.rdb "$folder"/*/*.rdb 2>/dev/null | sort -n | tail -n 1)
+    printf '%s\\t%s\\t%s\\n' "${{written:-0}}" "$(cat "$folder/verdict" 2>/dev/null)" "$(du -skl "$folder")"
+done"""
 """The folders of topologies/node/kept_files.sh. There may be none."""
 _WRITE_TIMES = f"stat -c %Y {DATA}/appendonlydir/*.aof 2>/dev/null || stat -c %Y {DATA}/dump.rdb 2>/dev/null || :"
 _AT_ONCE = 8
@@ -20,12 +35,42 @@ _AT_ONCE = 8
 
 @dataclass(frozen=True)
 class KeptFiles:
-    """A folder with data files that a full sync has replaced. They may hold writes that the primary lacks."""
+    """A folder with data files that a full sync has replaced.
+
+    The stack is `lacking` about `lacking_bytes` of their writes, or has them `covered`, or a person has `merged` them. The
+    verdict is `unknown` when the node could not tell, as for all folders of release 0.4. `written_at` is the Unix time of their
+    last change, and 0 when the node has deleted them for lack of disk space.
+    """
 
     node: str
     container: str
     path: str
     bytes: int
+    verdict: Verdict = "unknown"
+    lacking_bytes: int = 0
+    written_at: int = 0
+
+    @property
+    def name(self) -> str:
+        return f"{self.node}/{PurePosixPath(self.path).name}"
+
+    @property
+    def is_undecided(self) -> bool:
+        return self.verdict in ("lacking", "unknown")
+
+    @property
+    def has_data(self) -> bool:
+        return self.written_at > 0
+
+    @property
+    def meaning(self) -> str:
+        """The verdict as the end of a sentence about the files."""
+        return {
+            "lacking": f"hold about {format_bytes(self.lacking_bytes)} of writes that the stack lacks",
+            "unknown": "may hold writes that the stack lacks",
+            "covered": "hold no writes that the stack lacks",
+            "merged": "were merged into the stack",
+        }[self.verdict] + ("" if self.has_data else "; they were deleted, because the disk was nearly full")
 
 
 @dataclass(frozen=True)
@@ -36,19 +81,24 @@ class KeptListing:
     unknown: tuple[str, ...] = ()
 
     @property
+    def undecided(self) -> tuple[KeptFiles, ...]:
+        return tuple(kept for kept in self.folders if kept.is_undecided)
+
+    @property
     def hints(self) -> tuple[str, ...]:
-        lines = [
-            f"{kept.node} kept {format_bytes(kept.bytes)} from before a full sync: {kept.container}:{kept.path}"
-            for kept in self.folders
-        ]
-        if self.folders:
-            last = self.folders[-1]
-            lines.append(
-                "kept files may hold writes that the primary lacks. To read them, run "
-                f"`docker cp {last.container}:{last.path} kept` and `redis-topologies replay --stack EMPTY_STACK kept`; "
-                f"to delete them, `docker exec {last.container} rm -r {last.path}`"
-            )
-        return (*lines, *(f"kept files cannot be listed: {reason}" for reason in self.unknown[:1]))
+        return tuple(f"kept files cannot be listed: {reason}" for reason in self.unknown[:1])
+
+
+def with_kept_files(judged: StackVerdict, listing: KeptListing) -> StackVerdict:
+    """Add a problem for each folder that waits for a person. Pure.
+
+    They are no part of `examine`: the servers are healthy, so neither `up` nor any guard may wait for that decision.
+    """
+    problems = (
+        PlainProblem(KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}", remedy=MERGE)
+        for kept in listing.undecided
+    )
+    return replace(judged, problems=(*judged.problems, *problems))
 
 
 def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListing:
@@ -57,18 +107,26 @@ def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListi
 
     def list_on(node: NodeEntry) -> KeptListing:
         try:
-            if containers.lacks(node, _KEPT):
-                return KeptListing()
-            rows = [line.split("\t", 1) for line in containers.run(node, _LIST_KEPT).splitlines()]
+            lines = [] if containers.lacks(node, _KEPT) else containers.run(node, _LIST_KEPT).splitlines()
         except ToolkitError as error:
             return KeptListing(unknown=(str(error),))
-        return KeptListing(tuple(KeptFiles(node.name, node.container, path, int(kb) * 1024) for kb, path in rows))
+        return KeptListing(tuple(filter(None, (parse_folder(node, line) for line in lines))))
 
     with ThreadPoolExecutor(_AT_ONCE) as pool:
         parts = list(pool.map(list_on, [node for node in inventory.data_nodes if node.name in running]))
     return KeptListing(
         tuple(kept for part in parts for kept in part.folders), tuple(reason for part in parts for reason in part.unknown)
     )
+
+
+def parse_folder(node: NodeEntry, line: str) -> KeptFiles | None:
+    """Parse a line of the listing; None for a folder that the node deleted meanwhile. Pure."""
+    found = re.fullmatch(r"(\d+)\t(\w*) ?(\d*)[^\t]*\t(\d+)\t(.+)", line)
+    if found is None:
+        return None
+    written_at, word, lacking_bytes, kilobytes, path = found.groups()
+    verdict = cast(Verdict, word if word in get_args(Verdict) else "unknown")
+    return KeptFiles(node.name, node.container, path, int(kilobytes) * 1024, verdict, int(lacking_bytes or 0), int(written_at))
 
 
 @dataclass(frozen=True)

@@ -1,7 +1,26 @@
 # Data files that a server must not load, and those that it refuses to load.
+MANIFEST=appendonlydir/appendonly.aof.manifest
+
+# log_files FOLDER [PATTERN]: the parts of the append-only file in a data folder, in the order of its manifest.
+log_files() {
+    local file part
+    [ ! -e "$1/$MANIFEST" ] || while read -r _ file _ _ _ part _; do # file NAME seq NUMBER type PART
+        # shellcheck disable=SC2254 # a pattern
+        case $part:$file in [bi]:${2:-*}) echo "$1/appendonlydir/$file" ;; esac
+    done < "$1/$MANIFEST"
+}
+
+# log_bytes FOLDER [PATTERN]: their size together, which a server reports as aof_current_size.
+log_bytes() {
+    local size total=0
+    # shellcheck disable=SC2046 # one argument for each file
+    for size in $(stat -c %s $(log_files "$@") 2>/dev/null); do total=$((total + size)); done
+    echo "$total"
+}
 
 # Temporary files of a snapshot, a rewrite, a full sync or a configuration file. Their writer is dead, and no server reads or deletes them.
 remove_leftovers() {
+    local path
     for path in "$DATA"/temp-*.rdb "$DATA"/temp-*.aof "$DATA"/appendonlydir/temp-* "$DATA"/nodes.conf.tmp-*; do
         [ -f "$path" ] && rm -f "$path" && say "removed ${path##*/}, which a crash has left"
     done
@@ -15,27 +34,33 @@ back_up_cluster_state() {
         mv "$DATA/last-nodes.new" "$DATA/last-nodes.conf"
 }
 
+# A restore removes the file on purpose.
 repair_cluster_state() {
-    [ -e "$DATA/nodes.conf" ] && ! is_whole_cluster_state "$DATA/nodes.conf" && is_whole_cluster_state "$DATA/last-nodes.conf" || return 0
+    ! is_whole_cluster_state "$DATA/nodes.conf" && is_whole_cluster_state "$DATA/last-nodes.conf" || return 0
+    [ -e "$DATA/nodes.conf" ] || ! is_being_restored || return 0
     replace "$DATA/nodes.conf" "$(cat "$DATA/last-nodes.conf")"
-    say "nodes.conf was half-written: starting with its last whole version"
+    say "nodes.conf was missing or half-written: starting with its last whole version"
 }
 
-# set_aside PATH…: into the folder `unused`, in place of what was set aside under the same name before.
+is_being_restored() { [ -e "$DATA/restored" ] || [ -e "$DATA/fenced" ]; }
+
+# set_aside REASON PATH…: into the folder `unused`, in place of what was set aside under the same name before. Silent without a reason.
 set_aside() {
-    for path in "$@"; do
+    local reason="$1" path
+    shift
+    for path; do
         [ -e "$path" ] || continue
-        mkdir -p "$DATA/unused" && rm -rf "${DATA:?}/unused/${path##*/}"
-        mv "$path" "$DATA/unused/" || die "cannot set $path aside"
-        say "${path##*/} is from earlier settings and must not be loaded: moved to $DATA/unused, where it may be deleted"
+        { mkdir -p "$DATA/unused" && rm -rf "${DATA:?}/unused/${path##*/}" && mv "$path" "$DATA/unused/"; } || die "cannot set $path aside"
+        [ -z "$reason" ] || say "${path##*/} $reason: moved to $DATA/unused, where it may be deleted"
     done
 }
+OUTDATED="is from earlier settings and must not be loaded"
 
 # Sets aside the files of a node that the stack has since replaced (topologies/hosts/left_volumes.py). The mark is removed last.
 set_aside_files_of_former_node() {
     grep -qx 'left the stack' "$DATA/identity" 2>/dev/null || return 0
-    set_aside "$DATA/appendonlydir" "$DATA/dump.rdb" "$DATA"/*.conf "$DATA/fenced" "$DATA/restored" "$DATA/start-anyway"
-    rm -rf "$DATA/pinned" "$DATA/identity"
+    set_aside "$OUTDATED" "$DATA/appendonlydir" "$DATA/dump.rdb" "$DATA"/*.conf "$DATA/fenced" "$DATA/restored" "$DATA/start-anyway"
+    { rm -rf "$DATA/pinned" "$DATA/histories" "$DATA/position" "$DATA/running" && rm "$DATA/identity"; } || die "cannot clear $DATA"
 }
 
 # save_points FILE: yes or no, by a configuration file; empty when it does not say.
@@ -46,25 +71,26 @@ declared_persistence() {
     if grep -qE '^(appendonly yes|save [0-9])' "$shared/declared.conf"; then echo yes; else echo no; fi
 }
 
-# For a node that ran without an append-only file: true when it wrote no snapshots either, because the spec said so. Where somebody has
-# switched them off by hand, or the node waits for its first append-only file, its snapshot is the best there is.
-ran_without_persistence() {
-    at_start=$(sed -n 's/^persistence=//p' "$DATA/identity" 2>/dev/null)
-    last=$(save_points "$DATA/server.conf")
-    [ "${last:-$at_start}" = no ] && { [ "$at_start" = no ] || [ "$(declared_persistence)" = no ]; }
-}
-
 # Files that the last run did not keep up to date would bring back old values and deleted keys. A restore has put its own there.
+# Every full sync leaves a snapshot, whatever the settings are, which is not worth a line in the log.
 set_aside_unused_files() {
-    [ ! -e "$DATA/restored" ] && [ ! -e "$DATA/fenced" ] || return 0
+    local at_start last
+    ! is_being_restored || return 0
     case $(last_append_only) in
-        no)
-            set_aside "$DATA/appendonlydir"
-            ! ran_without_persistence || set_aside "$DATA/dump.rdb"
+        no) # Where somebody has switched snapshots off by hand, or the node waits for its first log, its snapshot is the best there is.
+            set_aside "$OUTDATED" "$DATA/appendonlydir"
+            at_start=$(sed -n 's/^persistence=//p' "$DATA/identity" 2>/dev/null) last=$(save_points "$DATA/server.conf")
+            [ "${last:-$at_start}" = no ] || return 0
+            if [ "$at_start" = no ]; then
+                set_aside '' "$DATA/dump.rdb"
+            elif [ "$(declared_persistence)" = no ]; then
+                set_aside "$OUTDATED" "$DATA/dump.rdb"
+            fi
             ;;
         yes) # without the log, a snapshot is all that is left
-            [ -e "$DATA/appendonlydir/appendonly.aof.manifest" ] && [ "$(save_points "$shared/declared.conf")" = no ] || return 0
-            set_aside "$DATA/dump.rdb"
+            [ -e "$DATA/$MANIFEST" ] && [ "$(save_points "$shared/declared.conf")" = no ] || return 0
+            [ ! "$DATA/dump.rdb" -nt "$DATA/$MANIFEST" ] || set_aside "is not loaded, because the append-only file has the data" "$DATA/dump.rdb"
+            set_aside '' "$DATA/dump.rdb"
             ;;
     esac
 }
@@ -78,6 +104,7 @@ aof_checker() { command -v redis-check-aof || command -v valkey-check-aof; }
 rdb_checker() { command -v redis-check-rdb || command -v valkey-check-rdb; }
 
 cut_zero_tail() {
+    local checker log good size
     checker=$(aof_checker) || return 0
     for log in "$DATA"/appendonlydir/*.incr.aof; do
         # shellcheck disable=SC2015 # both are tests
@@ -94,6 +121,7 @@ cut_zero_tail() {
 
 # is_whole FILE: false for a file that is missing or that the engine's own checker refuses. Reads all of it.
 is_whole() {
+    local checker
     [ -e "$1" ] || return 1
     case $1 in *.rdb) checker=$(rdb_checker) ;; *) checker=$(aof_checker) ;; esac || return 0
     "$checker" "$1" > /dev/null 2>&1 < /dev/null
@@ -101,20 +129,21 @@ is_whole() {
 
 # The first file that keeps the server from loading its data; nothing when all are whole.
 damaged_file() {
-    manifest=$DATA/appendonlydir/appendonly.aof.manifest
-    if [ "$append_only" != yes ]; then
+    local file files
+    if [ "$(last_append_only)" != yes ]; then
         [ ! -e "$DATA/dump.rdb" ] || is_whole "$DATA/dump.rdb" || echo "$DATA/dump.rdb"
-    elif [ -e "$manifest" ]; then # file NAME seq NUMBER type KIND …
-        files=$(sed -n 's/^file \([^ ]*\) seq .*/\1/p' "$manifest")
-        if [ -z "$files" ] || [ "$(tail -c 1 "$manifest" | wc -l)" -eq 0 ]; then echo "$manifest" && return; fi
-        for file in $files; do is_whole "$DATA/appendonlydir/$file" || { echo "$DATA/appendonlydir/$file" && return; }; done
+    elif [ -e "$DATA/$MANIFEST" ]; then
+        files=$(log_files "$DATA")
+        if [ -z "$files" ] || [ "$(tail -c 1 "$DATA/$MANIFEST" | wc -l)" -eq 0 ]; then echo "$DATA/$MANIFEST" && return; fi
+        for file in $files; do is_whole "$file" || { echo "$file" && return; }; done
     fi
 }
 
 # The primary that this node copies from; empty unless it answers as a primary.
 primary_to_copy() {
+    local primary id
     if [ "$TOPOLOGY" != cluster ]; then
-        primary=$(printf '%s\n' "$role" | cut -d ' ' -f 2)
+        primary=$(sed -n 's/^replicaof \([^ ]*\) .*/\1/p' "$DATA/server.conf" | tail -n 1)
         [ -n "$primary" ] && [ "$(ask admin "$primary" "$PORT" ROLE | head -n 1)" = master ] && echo "$primary"
         return 0
     fi
@@ -130,6 +159,7 @@ primary_to_copy() {
 # Runs after a failed start. A replica puts its damaged files aside, and copies everything from its primary when it starts again. They
 # are kept, and nothing is touched where they may be the only copy: that is for a person to decide.
 set_aside_damaged_files() {
+    local damaged primary aside file
     damaged=$(damaged_file)
     [ -n "$damaged" ] || return 0
     primary=$(primary_to_copy)
@@ -139,7 +169,7 @@ set_aside_damaged_files() {
     fi
     aside=$DATA/damaged-$(date -u +%Y%m%dT%H%M%SZ)
     mkdir -p "$aside" || return 0
-    for file in dump.rdb appendonlydir; do [ ! -e "$DATA/$file" ] || mv "$DATA/$file" "$aside/"; done
+    for file in dump.rdb appendonlydir; do [ ! -e "$DATA/$file" ] || mv "$DATA/$file" "$aside/" || return; done
     rm -rf "$DATA/pinned" # links to the same files (kept_files.sh)
     say "$damaged is damaged: all data files are kept in $aside, and this node copies its data from $primary"
 }

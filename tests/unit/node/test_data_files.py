@@ -37,14 +37,15 @@ def run(
     data: Path, tmp_path: Path, topology: str = "replication", role: str = f"replicaof {PRIMARY} 6379", alive: str = PRIMARY
 ) -> str:
     """What the node says; `alive` is the address of the only other node that answers, as primary."""
+    (data / "server.conf").write_text(f"{role}\nappendonly yes\n")
     programs = tmp_path / "bin"
     programs.mkdir(exist_ok=True)
     for name in ("redis-check-aof", "redis-check-rdb"):
         (programs / name).write_text(CHECKER)
         (programs / name).chmod(0o755)
     env = {
-        **os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "DATA": str(data), "TOPOLOGY": topology, "role": role,
-        "ALIVE": alive, "ID": ID, "PORT": "6379", "PEERS": PRIMARY, "append_only": "yes",
+        **os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "DATA": str(data), "TOPOLOGY": topology,
+        "ALIVE": alive, "ID": ID, "PORT": "6379", "PEERS": PRIMARY,
         "PEER_VIEW": f"{'b' * 40} 10.0.0.12:6379@16379 slave {ID} 0 0 1 connected",
     }  # fmt: skip
     command = ["sh", "-uc", SCRIPT, str(NODE_SCRIPTS / "data_files.sh")]
@@ -59,7 +60,7 @@ def kept(data: Path) -> set[str]:
 def test_a_replica_keeps_its_damaged_files_aside_and_copies_anew(damaged: str, tmp_path: Path) -> None:
     data = volume(tmp_path / "data", damaged)
     assert f"copies its data from {PRIMARY}" in run(data, tmp_path)
-    assert {path.name for path in data.iterdir() if not path.name.startswith("damaged-")} == set()
+    assert {path.name for path in data.iterdir() if not path.name.startswith("damaged-")} == {"server.conf"}
     assert {f"appendonlydir/{damaged}", "dump.rdb"} <= kept(data)
 
 

@@ -1,73 +1,237 @@
-"""Which replaced data files a node keeps (topologies/node/kept_files.sh), run in a real shell."""
+"""Which replaced data files a node keeps, and its verdict on them (kept_files.sh, history.sh), run in real shells."""
 
 import os
+import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 
+from topologies.data.file_formats import encode_command
 from topologies.paths import NODE_SCRIPTS
 
 STUBS = """
-. "$0"
-say() { :; }; last_append_only() { echo no; }; declared_persistence() { echo yes; }
+. "$scripts/data_files.sh"; . "$scripts/kept_files.sh"
+say() { :; }; last_append_only() { echo "$AOF"; }; declared_persistence() { echo yes; }
 field() { sed -n "s/^$1://p"; }
-ask() { if [ "$4" = INFO ]; then printf '%s\\n' $INFO; else echo "title $TITLE"; fi; }
+ask() {
+    case $2,${4:-} in
+        127.0.0.1,INFO) printf '%s\\n' $INFO ;;
+        127.0.0.1,*) echo "$4 $5" | tee -a "$DATA/asked" ;;
+        *) [ -z "$PRIMARY" ] || { printf '%s\\n' role:master $PRIMARY; echo "title $TITLE"; } ;;
+    esac
+}
+me() { ask admin 127.0.0.1 1 "$@"; }
 df() { echo "disk 1 1 $FREE_KB"; }
 save() { echo "$1" > "$DATA/new" && mv "$DATA/new" "$DATA/dump.rdb"; }
+sample() { # HISTORY OFFSET [NAME:VALUE]
+    size=$(log_bytes "$DATA")
+    for pair in loading:0 rdb_saves:0 "aof_current_size:$size" ${3:-} "master_replid:$1" "master_repl_offset:$2"; do
+        note_sample "${pair%:*}" "${pair#*:}"
+    done
+}
+new_log() { # SEQUENCE
+    rm -rf "$DATA/appendonlydir" && mkdir "$DATA/appendonlydir" && log=$DATA/appendonlydir/a.$1.incr.aof
+    echo base > "$DATA/appendonlydir/a.$1.base.rdb" && true > "$log"
+    printf 'file a.%s.base.rdb seq 1 type b\\nfile a.%s.incr.aof seq 1 type i\\n' "$1" "$1" > "$DATA/$MANIFEST"
+}
+write() { for _ in $(seq "$1"); do cat "$shared/${2:-set}"; done >> "$DATA/appendonlydir/a.1.incr.aof"; }
+new_manifest() { cp "$DATA/$MANIFEST" "$DATA/new" && mv "$DATA/new" "$DATA/$MANIFEST"; }
 """
-BEFORE = "role:master master_replid:old total_net_repl_input_bytes:0 db0:keys=1"
+BEFORE = "role:master master_replid:old connected_slaves:1 total_net_repl_input_bytes:0 db0:keys=1"
+AFTER = "role:slave master_host:peer master_replid:new db0:keys=1"
+SET = encode_command(b"SET", b"key", b"x" * 21)
+assert len(SET) == 50
 
 
-def run(data: Path, script: str, **variables: str) -> None:
-    env = {**os.environ, "DATA": str(data), "PORT": "1", "SHARD_PEERS": "peer", "TITLE": "", "INFO": BEFORE, **variables}
-    command = ["sh", "-uc", f"{STUBS}{script}; :", NODE_SCRIPTS / "kept_files.sh"]
-    assert subprocess.run(command, env=env, capture_output=True, check=True).stderr == b""
+@pytest.fixture(params=["dash", "busybox"])
+def run(request, tmp_path):
+    """Runs a script on the volume `tmp_path`, and returns its output."""
+    shared = tmp_path / "shared"
+    shared.mkdir()
+    (shared / "declared.conf").touch()
+    (shared / "set").write_bytes(SET)
+    (shared / "del").write_bytes(encode_command(b"DEL", b"expired"))
+    path = os.environ["PATH"]
+    if request.param == "busybox":
+        path = str(shared)
+        subprocess.run([shutil.which("busybox"), "--install", "-s", path], check=True)
+
+    def run(script: str, **variables: str) -> str:
+        env = {
+            "PATH": path, "DATA": str(tmp_path), "scripts": str(NODE_SCRIPTS), "shared": str(shared), "PORT": "1", "AOF": "no",
+            "PEERS": "peer", "SHARD_PEERS": "peer", "PRIMARY": "master_replid:new", "TITLE": "", "INFO": BEFORE,
+            "FREE_KB": "9000", "handed_over": "",
+        }  # fmt: skip
+        done = subprocess.run(
+            ["sh", "-uc", f"{STUBS}{script}; :"], env=env | variables, capture_output=True, text=True, check=True
+        )
+        assert done.stderr == ""
+        return done.stdout.strip()
+
+    return run
 
 
 def kept(data: Path) -> list[str]:
     return [path.read_text().strip() for path in sorted(data.glob("kept/*/dump.rdb"))]
 
 
+def verdicts(data: Path) -> list[str]:
+    files = [folder / "verdict" for folder in sorted(data.glob("kept/*"))]
+    return [file.read_text().strip() if file.exists() else "unknown" for file in files]
+
+
+def branched_at(offset: int) -> str:
+    return f"master_replid:new master_replid2:old second_repl_offset:{offset + 1}"
+
+
 @pytest.mark.parametrize(
     ("info", "title", "is_kept"),
     [
-        ("role:slave master_replid:new", "", True),
-        ("role:slave master_replid:new", "continues:other", True),
-        ("role:slave master_replid:new", "continues:old", False),
+        (AFTER, "", True),
+        (AFTER, "continues:other", True),
+        (AFTER, "continues:old", False),
+        (AFTER, "continues:5@old", True),
         ("role:slave master_replid:old", "", False),
         ("role:slave master_replid:new master_replid2:old", "", False),
         ("role:master master_replid:new total_net_repl_input_bytes:0", "", False),
         ("role:master master_replid:new total_net_repl_input_bytes:99", "", True),  # promoted right after a full sync
     ],
 )
-def test_files_are_kept_unless_the_new_data_continues_them(info: str, title: str, is_kept: bool, tmp_path: Path) -> None:
-    run(tmp_path, "save before; review_pin; save after")
+def test_files_are_kept_unless_the_new_data_continues_them(run, info: str, title: str, is_kept: bool, tmp_path: Path) -> None:
+    run("save before; review_pin; save after")
     for undecided in ("", "role:slave master_replid:old loading:1"):
-        run(tmp_path, "review_pin", INFO=undecided)
-    run(tmp_path, "review_pin; review_pin", INFO=info, TITLE=title)
-    assert kept(tmp_path) == ["before"] * is_kept
+        run("review_pin", INFO=undecided)
+    run("review_pin; review_pin", INFO=info, TITLE=title)
+    assert (kept(tmp_path), verdicts(tmp_path)) == (["before"] * is_kept, ["unknown"] * is_kept)
     assert (tmp_path / "pinned/dump.rdb").samefile(tmp_path / "dump.rdb")
 
 
 @pytest.mark.parametrize(
     ("meanwhile", "is_kept"), [(":", False), ("save after", True), ('save restored; touch "$DATA/fenced"', False)]
 )
-def test_a_kill_before_the_review_loses_nothing(meanwhile: str, is_kept: bool, tmp_path: Path) -> None:
-    run(tmp_path, f"save before; review_pin; {meanwhile}; pin_at_start")
+def test_a_kill_before_the_review_loses_nothing(run, meanwhile: str, is_kept: bool, tmp_path: Path) -> None:
+    run(f"save before; review_pin; {meanwhile}; pin_at_start")
     assert kept(tmp_path) == ["before"] * is_kept
 
 
-def test_the_files_of_an_earlier_release_are_kept(tmp_path: Path) -> None:
-    run(tmp_path, "save before; pin_at_start; save after; review_pin", INFO="role:slave master_replid:new")
+@pytest.mark.parametrize(("meanwhile", "expected"), [("new_manifest", []), ("new_log 2", ["unknown"])])
+def test_a_new_manifest_for_the_same_log_replaces_nothing(run, meanwhile: str, expected: list[str], tmp_path: Path) -> None:
+    """Redis 8 renames one into place when it shuts down."""
+    run(f"new_log 1; write 1; review_pin; {meanwhile}; pin_at_start", AOF="yes")
+    assert verdicts(tmp_path) == expected
+
+
+def test_the_files_of_an_earlier_release_are_kept(run, tmp_path: Path) -> None:
+    run("save before; pin_at_start; save after; review_pin", INFO=AFTER)
     assert kept(tmp_path) == ["before"]
 
 
-@pytest.mark.parametrize(("free_kb", "left"), [(9000, "145"), (250, "15"), (150, "1"), (50, "")])
-def test_the_oldest_copy_goes_first_and_the_largest_last(free_kb: int, left: str, tmp_path: Path) -> None:
-    (tmp_path / "dump.rdb").write_bytes(os.urandom(100_000))
+CASES = {
+    "idle at the crash": ("write 2; sample old 1100", 1100, "covered"),
+    "pings that nobody got": ("write 2; sample old 1100; sample old 1900", 1100, "covered"),
+    "replicated after the last sample": ("write 2", 1100, "covered"),
+    "one write after the last sample": ("write 2", 1050, "lacking 50"),
+    "cut off for long": ("write 2; sample old 1100; sample old 1900", 1000, "lacking 100"),
+    "under way at the crash": ("write 100", 5950, "covered"),
+    "more than was under way": ("write 100", 5500, "lacking 500"),
+    "keys expired meanwhile": ("write 1; write 9 del", 1050, "covered"),
+    "a write among expiries": ("write 2; write 9 del", 1050, "lacking 284"),
+    "rewritten while cut off": ("write 2; new_log 3; sample old 1100; review_pin", 1000, "lacking 100"),
+    "a sample in the middle of the sync": (
+        "write 2; sample old 1100; sample old 5 master_sync_in_progress:1",
+        1000,
+        "lacking 100",
+    ),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_verdict_after_a_failover(run, case: str, tmp_path: Path) -> None:
+    last_run, reached, expected = CASES[case]
+    run(f"new_log 1; write 1; review_pin; sample old 1000; {last_run}; pin_at_start; new_log 2", AOF="yes")
+    run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=branched_at(reached))
+    assert verdicts(tmp_path) == [expected]
+
+
+def test_a_primary_that_returns_is_judged_by_the_history_from_before_its_crash(run, tmp_path: Path) -> None:
+    alone = "role:master master_replid:random connected_slaves:0 total_net_repl_input_bytes:0 db0:keys=1"
+    run("new_log 1; write 1; review_pin; sample old 1000; pin_at_start", AOF="yes")
+    run("review_pin; new_log 2", AOF="yes", INFO=alone)
+    run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=branched_at(1000))
+    assert verdicts(tmp_path) == ["covered"]
+
+
+def test_a_switchover_right_after_the_full_sync_does_not_hide_the_history(run, tmp_path: Path) -> None:
+    run("new_log 1; write 1; review_pin; sample old 1000; pin_at_start", AOF="yes")
+    run("review_files; new_log 2", AOF="yes", INFO="role:slave master_sync_in_progress:1", PRIMARY=branched_at(1000))
+    run("review_pin", AOF="yes", INFO="role:master master_replid:third total_net_repl_input_bytes:99", PRIMARY="")
+    assert verdicts(tmp_path) == ["covered"]
+
+
+@pytest.mark.parametrize(("claim", "expected"), [(1050, "covered"), (950, "lacking 300")])
+def test_pings_that_a_restarted_primary_has_not_counted_are_no_loss(run, claim: int, expected: str, tmp_path: Path) -> None:
+    run("new_log 1; write 1; review_pin; sample old 1000; write 1; sample old 1250; new_log 2", AOF="yes")
+    run("review_pin", AOF="yes", INFO=AFTER, TITLE=f"continues:{claim}@old,7@parent")
+    assert verdicts(tmp_path) == [expected]
+
+
+@pytest.mark.parametrize(
+    ("ending", "expected"),
+    [
+        ("write 2", "1100@old,990@parent"),
+        ('true > "$log"', "950@old,950@parent"),
+        ("write 2; pin_at_start; write 5", "1100@old,990@parent"),
+        ("review_pin; new_manifest; pin_at_stop", "old,990@parent"),
+        ("new_log 2", ""),
+    ],
+    ids=["crash", "truncated", "written to after a restart", "clean stop", "replaced"],
+)
+def test_a_starting_node_vouches_only_for_what_its_files_hold(run, ending: str, expected: str) -> None:
+    info = f"{BEFORE} master_replid2:parent second_repl_offset:991"
+    run(f"new_log 1; write 1; review_pin; sample old 1000; {ending}", AOF="yes", INFO=info)
+    assert run('pin_at_start; echo "${continues:-}"', AOF="yes") == expected
+
+
+@pytest.mark.parametrize(("ending", "expected"), [(":", "LATENCY HELP\n"), ("pin_at_stop", ""), ('touch "$DATA/restored"', "")])
+def test_a_crash_is_signalled_once(run, ending: str, expected: str, tmp_path: Path) -> None:
+    (tmp_path / "asked").touch()
+    run(f"pin_at_start; {ending}; pin_at_start; signal_to_monitoring; signal_to_monitoring")
+    assert (tmp_path / "asked").read_text() == expected
+
+
+def make_folders(data: Path, settled: str) -> None:
+    (data / "dump.rdb").write_bytes(os.urandom(100_000))
     for name in "12345":
-        (tmp_path / "kept" / name).mkdir(parents=True)
-        (tmp_path / "kept" / name / "dump.rdb").write_bytes(os.urandom(50_000 if name == "1" else 10))
-    run(tmp_path, "prune_kept_files", FREE_KB=str(free_kb))
-    assert sorted(path.name for path in tmp_path.glob("kept/*")) == list(left)
+        (data / "kept" / name).mkdir(parents=True)
+        (data / "kept" / name / "dump.rdb").write_bytes(os.urandom(50_000 if name == "1" else 10))
+        if name in settled:
+            (data / "kept" / name / "verdict").write_text("merged\n" if name == "5" else "covered\n")
+
+
+@pytest.mark.parametrize(("settled", "expected"), [("12345", ""), ("1245", "COMMAND HELP\n"), ("", "COMMAND HELP\n")])
+def test_only_undecided_files_are_signalled(run, settled: str, expected: str, tmp_path: Path) -> None:
+    (tmp_path / "asked").touch()
+    make_folders(tmp_path, settled)
+    run("signal_to_monitoring")
+    assert (tmp_path / "asked").read_text() == expected
+
+
+@pytest.mark.parametrize(
+    ("settled", "free_kb", "with_files"),
+    [
+        ("12345", "9000", "345"),
+        ("345", "9000", "125"),
+        ("", "9000", "12345"),
+        ("", "unknown", "12345"),
+        ("345", "250", "12"),
+        ("5", "250", "14"),
+        ("", "150", "1"),
+        ("", "50", ""),
+    ],
+)
+def test_undecided_files_go_last_and_only_for_space(run, settled: str, free_kb: str, with_files: str, tmp_path: Path) -> None:
+    make_folders(tmp_path, settled)
+    run("prune_kept_files", FREE_KB=free_kb)
+    assert sorted(path.parent.name for path in tmp_path.glob("kept/*/dump.rdb")) == list(with_files)
+    assert all((tmp_path / "kept" / name).is_dir() for name in set("12345") - set(settled)), "a person still learns of them"

@@ -61,3 +61,25 @@ def test_the_files_of_a_restore_are_loaded_with_any_policy(mark, tmp_path):
 def test_a_node_that_has_left_forgets_its_role_too(tmp_path):
     loadable(tmp_path, AOF, AOF, LEFT, "nodes.conf", "sentinel.conf")
     assert [path.name for path in (tmp_path / "data").iterdir()] == ["unused"]
+
+
+@pytest.mark.parametrize(("settings", "identity"), [(AOF, "persistence=yes"), (NONE, "persistence=no")])
+def test_the_snapshot_of_a_full_sync_is_set_aside_silently(settings, identity, tmp_path, capfd):
+    (tmp_path / "declared.conf").write_text(settings)
+    (tmp_path / LOG).mkdir()
+    files = {SNAPSHOT: "x", "server.conf": settings, "identity": identity, f"{LOG}/appendonly.aof.manifest": "x"}
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    env = {**os.environ, "DATA": str(tmp_path), "shared": str(tmp_path)}
+    subprocess.run(["sh", "-uc", SCRIPT.replace("{ :; }", '{ echo "$*"; }'), "sh", str(NODE_SCRIPTS)], env=env, check=True)
+    assert (tmp_path / "unused" / SNAPSHOT).exists()
+    assert SNAPSHOT not in capfd.readouterr().out
+
+
+@pytest.mark.parametrize(("mark", "is_back"), [("unrelated", True), ("restored", False)])
+def test_a_missing_cluster_state_comes_back_unless_a_restore_has_removed_it(mark, is_back, tmp_path):
+    (tmp_path / "last-nodes.conf").write_text("vars currentEpoch 3 lastVoteEpoch 0\n")
+    (tmp_path / mark).touch()
+    script = 'say() { :; }; replace() { echo "$2" > "$1"; }; . "$0/data_files.sh"; repair_cluster_state'
+    subprocess.run(["sh", "-uc", script, NODE_SCRIPTS], env={**os.environ, "DATA": str(tmp_path)}, check=True)
+    assert (tmp_path / "nodes.conf").exists() == is_back

@@ -1,0 +1,199 @@
+"""Kept files are a problem exactly when the stack lacks writes of theirs, and `kept merge` brings those back."""
+
+import contextlib
+import json
+import sys
+
+import pytest
+
+from tests.live.faults import stop_together
+from tests.live.harness import Result, Stack, run
+from tests.live.ledger import Load, wait_until_durable
+from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
+from tests.live.sandboxes import running_stack
+from tests.waiting import wait_until
+from topologies.health.observation import observe
+from topologies.health.stored_copies import list_kept_files
+
+REDIS, VALKEY = {}, {"name": "valkey", "version": "9.1"}
+AOF, RDB = {"policy": "aof"}, {"policy": "rdb"}
+TAG = "{b}"
+"""Its slot belongs to the first shard."""
+LARGE_BYTES = 17 << 20
+PROGRAM = (sys.executable, "-m", "topologies.commands")
+
+
+@pytest.fixture
+def create(tmp_path, pytestconfig):
+    with contextlib.ExitStack() as held:
+
+        def create(topology: str, **fields) -> Outages:
+            spec = SPECS[topology] | {"replicas": 1, "memory": {"maxmemory": "128mb"}} | fields
+            outages = Outages(held.enter_context(running_stack("files", spec, tmp_path, pytestconfig)))
+            held.callback(lambda: print(outages.logs()))
+            outages.write("first")
+            settle(outages)
+            return outages
+
+        yield create
+
+
+def kept(stack: Stack, *arguments: str) -> Result:
+    return run([*PROGRAM, "kept", *arguments, "--stack", stack.name], stack.env)
+
+
+def settle(outages: Outages) -> None:
+    """Wait until the stack is healthy, and every node has reviewed its files."""
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    for name in outages.data_nodes:
+        outages.await_node(
+            name,
+            lambda node: (
+                not node.unpromotable
+                and not node.info.persistence.rewrite_in_progress
+                and node.replication.replication_id in outages.run(node.name, "cat /data/pinned/note || :")
+            ),
+        )
+
+
+def first_primary(outages: Outages) -> str:
+    return next(name for name in outages.primaries() if outages.inventory.node(name).shard == 1)
+
+
+def verdicts(outages: Outages) -> list[str]:
+    return [folder.verdict for folder in list_kept_files(outages.inventory, outages.data_nodes).folders]
+
+
+def assert_silent(outages: Outages) -> None:
+    assert set(verdicts(outages)) <= {"covered", "merged"}
+    assert "kept" not in outages.stack.script("status").ok().output
+
+
+def fail_over_without(outages: Outages, commands: list[tuple]) -> str:
+    """Let only the primary of shard 1 have these writes, on its disk, and replace it. Returns its successor."""
+    old = first_primary(outages)
+    outages.ask(old, "ACL", "SETUSER", "replication", "off")
+    outages.ask(old, "CLIENT", "KILL", "TYPE", "replica")
+    for command in commands:
+        outages.ask(old, *command)
+    if observe(outages.access).of(old).info.persistence.aof_enabled:
+        logs = "cat /data/appendonlydir/*.incr.aof | tail -c 100"
+        wait_until("the log", lambda: "" if commands[-1][1] in outages.run(old, logs) else "not written", SETTLE_SECONDS)
+    else:
+        outages.ask(old, "SAVE")
+        pinned = "[ /data/dump.rdb -ef /data/pinned/dump.rdb ] || echo not yet"
+        wait_until("the link to the snapshot", lambda: outages.run(old, pinned), SETTLE_SECONDS)
+    outages.kill(old)
+    if outages.inventory.topology == "replication":
+        outages.stack.script("switchover", "--accept-loss").ok()
+    shard = {node.name for node in outages.inventory.data_nodes if node.shard == 1}
+    wait_until("a successor", lambda: "" if shard & set(outages.primaries()) else "none", SETTLE_SECONDS)
+    outages.start(old)
+    settle(outages)
+    return first_primary(outages)
+
+
+@pytest.mark.parametrize(
+    ("topology", "engine", "persistence"),
+    [
+        pytest.param("sentinel", REDIS, AOF, id="sentinel-redis-aof", marks=pytest.mark.release),
+        pytest.param("cluster", VALKEY, AOF, id="cluster-valkey-aof", marks=pytest.mark.full),
+        pytest.param("cluster", REDIS, RDB, id="cluster-redis-rdb", marks=pytest.mark.full),
+        pytest.param("replication", VALKEY, RDB, id="replication-valkey-rdb", marks=pytest.mark.full),
+    ],
+)
+def test_lost_writes_are_a_problem_until_they_are_merged(create, topology, engine, persistence) -> None:
+    outages = create(topology, engine=engine, persistence=persistence)
+    stack, members = outages.stack, [f"member-{number}" for number in range(300)]
+    outages.ask(first_primary(outages), "SADD", f"{TAG}same", *members)
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    lost = [
+        ("SETRANGE", f"{TAG}large", LARGE_BYTES, "end"),
+        ("HSET", f"{TAG}hash", "field", "value"),
+        ("SET", f"{TAG}expiring", "x", "EXAT", 4_000_000_000),
+        ("SET", f"{TAG}both", "old"),
+    ]
+    primary = fail_over_without(outages, lost)
+    outages.ask(primary, "SET", f"{TAG}both", "live")
+
+    status = json.loads(stack.script("status", "--json").failed(10).output)
+    assert [(problem["kind"], "writes that the stack lacks" in problem["text"]) for problem in status["problems"]] == [
+        ("kept_files", True)
+    ]
+    assert verdicts(outages) == ["lacking"]
+    kept(stack, "discard").failed(64).says("Nothing was deleted", "--accept-loss")
+    kept(stack, "merge", "--dry-run").ok().says("3 missing keys would be added", f"{TAG}hash")
+    assert outages.ask(primary, "EXISTS", f"{TAG}hash") == 0
+
+    (advice,) = status["advice"]
+    (merged,) = json.loads(run([*PROGRAM, *advice["command"].split()[1:], "--json"], stack.env).ok().output)["folders"]
+    assert [found["key"] for found in merged["merged"]] == [f"{TAG}expiring", f"{TAG}hash", f"{TAG}large"]
+    assert [found["key"] for found in merged["different"]] == [f"{TAG}both"]
+    asked = [("GET", "both"), ("HGET", "hash", "field"), ("EXPIRETIME", "expiring"), ("STRLEN", "large")]
+    found = [outages.ask(primary, command, f"{TAG}{key}", *more) for command, key, *more in asked]
+    assert found == ["live", "value", 4_000_000_000, LARGE_BYTES + 3]
+    assert outages.ask(primary, "KEYS", "redis-topologies:*") == []
+    assert_silent(outages)
+
+
+@pytest.mark.parametrize(
+    ("topology", "engine"),
+    [
+        pytest.param("sentinel", REDIS, id="sentinel-redis", marks=pytest.mark.release),
+        pytest.param("cluster", REDIS, id="cluster-redis", marks=pytest.mark.full),
+        pytest.param("cluster", VALKEY, id="cluster-valkey", marks=pytest.mark.full),
+        pytest.param("replication", VALKEY, id="replication-valkey", marks=pytest.mark.full),
+    ],
+)
+def test_crashes_and_restarts_that_lose_nothing_need_no_word(create, topology, engine) -> None:
+    outages = create(topology, engine=engine, persistence=AOF)
+    with Load(outages.access, "before") as load:
+        load.wait_for(200)
+    wait_until_durable(outages.access)
+    old = first_primary(outages)
+    outages.ask(old, "SET", f"{TAG}expires-while-it-is-down", "x", "PX", 1000)
+    outages.ask(old, "WAIT", 1, 1000)
+    outages.kill(old)
+    outages.start(old)
+    settle(outages)
+    assert verdicts(outages) == ["covered"]
+
+    outages.write("second")
+    wait_until_durable(outages.access)
+    outages.kill(*outages.nodes)
+    outages.start(*outages.nodes)
+    settle(outages)
+    assert_silent(outages)
+
+    stop_together(outages.stack, outages.nodes)
+    outages.start(*outages.nodes)
+    settle(outages)
+    assert_silent(outages)
+    assert not any(b"earlier settings" in outages.stack.container(name).logs() for name in outages.nodes)
+
+
+def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command(create) -> None:
+    outages = create("replication", persistence=AOF)
+    stack, folder = outages.stack, "/data/kept/20260101T000000Z"
+    outages.ask("node-1", "SET", "lost", "x")
+    wait_until_durable(outages.access)
+    cut = f"for log in {folder}/*/*.incr.aof; do printf '*3\\r\\n$3\\r\\nSE' >> $log; done"
+    outages.run("node-1", f"rm -rf {folder} && mkdir -p {folder} && cp -r /data/appendonlydir {folder} && {cut}")
+    outages.run("node-2", f"mkdir -p {folder} && echo damaged > {folder}/dump.rdb")
+    outages.ask("node-1", "DEL", "lost")
+
+    stack.script("status").failed(10).says("may hold writes that the stack lacks")
+    kept(stack, "merge").failed(10).says("1 missing key written and found", "node-2/20260101T000000Z cannot be merged")
+    assert outages.ask("node-1", "GET", "lost") == "x"
+    kept(stack, "list").failed(10).says("were merged into the stack", "may hold writes")
+    kept(stack, "discard", "node-2/20260101T000000Z", "--accept-loss").ok()
+    assert verdicts(outages) == ["merged"]
+    assert_silent(outages)
+
+
+def test_a_drill_removes_the_files_with_its_own_lost_writes(create, tmp_path) -> None:
+    outages = create("sentinel", replicas=2, persistence=AOF)
+    report = tmp_path / "report"
+    outages.stack.script("drill", "run", "isolate-primary", "--report", str(report), "--no-up").ok()
+    assert b"may hold writes that the stack lacks" in outages.stack.container("node-1").logs()
+    assert_silent(outages)

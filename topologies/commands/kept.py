@@ -1,0 +1,196 @@
+"""The data files that nodes have kept when a full sync replaced them. They may hold writes that the stack has lost."""
+
+from collections.abc import Sequence
+from contextlib import nullcontext
+from dataclasses import asdict
+from typing import Annotated, Any
+
+import typer
+
+from topologies import PROGRAM
+from topologies.byte_sizes import format_bytes
+from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.data.copy.merge import Findings, Key
+from topologies.data.kept_folders import delete_folder, mark_merged, merge_folder
+from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
+from topologies.health.observation import observe
+from topologies.health.stored_copies import KeptFiles, KeptListing, list_kept_files
+from topologies.hosts.state_guard import current_access
+from topologies.plural import plural
+from topologies.stack.inventory import Access, Inventory
+from topologies.stack.lock import REPAIR
+from topologies.stack.stack import locks_of
+from topologies.standby.site import Site, answering, other_site
+
+KEYS_SHOWN = 20
+
+app = new_app(help=__doc__)
+
+Names = Annotated[
+    list[str] | None,
+    typer.Argument(metavar="[FOLDER]...", help="Names from `kept list`; default: all that may hold writes that the stack lacks."),
+]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Show what would be done, and change nothing.")]
+
+
+@app.callback()
+def main(context: typer.Context, stack: NameOption = None) -> None:
+    """Bring back writes that a failover has lost, from the files that the nodes have kept."""
+    context.obj = stack
+
+
+@app.command("list")
+def list_folders(context: typer.Context, stack: NameOption = None, as_json: JsonOption = False) -> ExitCode:
+    """Show the kept folders of all nodes. Ends with 10 when one of them waits for a decision."""
+    inventory = stack_of(context, stack).access().inventory
+    listing = _listing(inventory)
+    lines = [f"{kept.name} ({format_bytes(kept.bytes)}): the files {kept.meaning}" for kept in listing.folders]
+    if listing.undecided:
+        lines.append(
+            f"`{PROGRAM} kept merge --stack {inventory.stack}` brings the missing keys back. To give them up instead, run "
+            f"`{PROGRAM} kept discard --stack {inventory.stack} --accept-loss`"
+        )
+    data = {"folders": list(map(_as_data, listing.folders))}
+    return _finish(inventory, listing, data, lines or ["no node has kept files"], as_json, bool(listing.undecided))
+
+
+@app.command()
+def merge(
+    context: typer.Context, names: Names = None, stack: NameOption = None, dry_run: DryRun = False, as_json: JsonOption = False
+) -> ExitCode:
+    """Add the keys that the stack lacks, and list those that differ. No live key is changed.
+
+    A key that was deleted on purpose since the files were kept comes back, too. The files of a standby go to the other site.
+    """
+    access = current_access(stack_of(context, stack))
+    inventory, listing = access.inventory, _listing(access.inventory)
+    # The newest files first: of a key that several folders have, the first one merged stays.
+    chosen = sorted(_choose(inventory, listing, names), key=lambda kept: (kept.written_at, kept.lacking_bytes), reverse=True)
+    target = _writable_site(access, chosen[0]) if chosen else access
+    reports, lines, is_incomplete = [], [], False
+    with nullcontext() if dry_run or not chosen else locks_of(target).hold(REPAIR):
+        for kept in chosen:
+            make_console(stderr=True).print(f"comparing {kept.name} with stack {target.inventory.stack}")
+            try:
+                if not kept.has_data:
+                    raise InvalidInput("the node has deleted its files, because the disk was nearly full")
+                findings = merge_folder(inventory, kept, target, dry_run)
+            except InvalidInput as error:
+                is_incomplete = True
+                reports.append(_as_data(kept) | {"error": str(error)})
+                lines.append(f"{kept.name} cannot be merged: {error}. To give it up, run `{_discard_command(inventory, [kept])}`")
+                continue
+            if not dry_run and findings.missing:
+                is_incomplete = True
+            elif not dry_run:
+                mark_merged(inventory, kept)
+            reports.append(_as_data(kept) | _findings_as_data(findings))
+            lines += _describe(kept, findings, target.inventory.stack, dry_run)
+    data = {"target": target.inventory.stack, "dry_run": dry_run, "folders": reports}
+    return _finish(inventory, listing, data, lines or ["no kept files wait for a decision"], as_json, is_incomplete)
+
+
+@app.command()
+def discard(
+    context: typer.Context,
+    names: Names = None,
+    stack: NameOption = None,
+    accept_loss: Annotated[bool, typer.Option("--accept-loss", help="Give up the writes that only these files hold.")] = False,
+    dry_run: DryRun = False,
+    as_json: JsonOption = False,
+) -> ExitCode:
+    """Delete kept folders; without names, all of them."""
+    inventory = current_access(stack_of(context, stack)).inventory
+    listing = _listing(inventory)
+    chosen = _choose(inventory, listing, names) if names else listing.folders
+    undecided = [kept for kept in chosen if kept.is_undecided]
+    if undecided and not (accept_loss or dry_run):
+        command = _discard_command(inventory, chosen if names else ())
+        raise HoldsData(
+            f"the kept files {undecided[0].name} {undecided[0].meaning}. Nothing was deleted; `{PROGRAM} kept merge --stack "
+            f"{inventory.stack}` brings them back. To lose them for good, run `{command}`"
+        )
+    for kept in () if dry_run else chosen:
+        delete_folder(inventory, kept)
+    lines = [f"{'would delete' if dry_run else 'deleted'} {kept.name}, whose files {kept.meaning}" for kept in chosen]
+    data = {"dry_run": dry_run, "folders": list(map(_as_data, chosen))}
+    return _finish(inventory, listing, data, lines or ["no node has kept files"], as_json, False)
+
+
+def _listing(inventory: Inventory) -> KeptListing:
+    return list_kept_files(inventory, [node.name for node in inventory.data_nodes])
+
+
+def _choose(inventory: Inventory, listing: KeptListing, names: Sequence[str] | None) -> Sequence[KeptFiles]:
+    if not names:
+        return listing.undecided
+    known = {kept.name: kept for kept in listing.folders}
+    if unknown := [name for name in names if name not in known]:
+        raise UsageError(f"no running node has kept {unknown[0]}; `{PROGRAM} kept list --stack {inventory.stack}` has the names")
+    return [known[name] for name in dict.fromkeys(names)]
+
+
+def _writable_site(access: Access, kept: KeptFiles) -> Access:
+    """The stack itself, or the other site of a standby. Raises Busy during a restore."""
+    observation = observe(access)
+    if observation.is_standby:
+        other = other_site(access, Site(access).read(answering(observation)))
+        if other is None:
+            raise CheckFailed(
+                f"stack {access.inventory.stack} is a standby, and its other site is managed elsewhere. Copy the files with "
+                f"`docker cp {kept.container}:{kept.path} .`, and load them into an empty stack with `replay`. To lose them for "
+                f"good, run `{_discard_command(access.inventory, ())}`"
+            )
+        access, observation = other.access, observe(other.access)
+        observation.require_no_standby("a merge")
+    observation.require_open("a merge")
+    return access
+
+
+def _discard_command(inventory: Inventory, folders: Sequence[KeptFiles]) -> str:
+    return " ".join([PROGRAM, "kept discard", *(kept.name for kept in folders), "--stack", inventory.stack, "--accept-loss"])
+
+
+def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -> list[str]:
+    added = f"{plural(len(findings.missing), 'missing key')} would be added to stack {target}"
+    if not dry_run:
+        added = f"{plural(len(findings.merged), 'missing key')} written and found in stack {target}"
+    lines = [f"{kept.name}: {added}, {findings.identical:,} identical, {len(findings.different):,} different"]
+    if findings.missing:
+        lines += _key_lines("missing" if dry_run else "written, but not found afterwards; run the merge again", findings.missing)
+    if findings.different:
+        lines += _key_lines("different; the stack keeps its own value", findings.different)
+        lines.append(f"  the kept values are in {kept.container}:{kept.path}, which `docker cp` copies and `replay` loads")
+    return lines
+
+
+def _key_lines(title: str, keys: Sequence[Key]) -> list[str]:
+    shown = [f"    {_text(name)}{f' (database {database})' if database else ''}" for database, name in sorted(keys)[:KEYS_SHOWN]]
+    more = [f"    and {len(keys) - KEYS_SHOWN:,} more, which --json lists"] if len(keys) > KEYS_SHOWN else []
+    return [f"  {title}:", *shown, *more]
+
+
+def _text(name: bytes) -> str:
+    return name.decode(errors="backslashreplace")
+
+
+def _as_data(kept: KeptFiles) -> dict[str, Any]:
+    return {"name": kept.name, **asdict(kept)}
+
+
+def _findings_as_data(findings: Findings) -> dict[str, Any]:
+    lists = {"merged": findings.merged, "missing": findings.missing, "different": findings.different}
+    keys = {title: [{"database": number, "key": _text(name)} for number, name in sorted(found)] for title, found in lists.items()}
+    return {"identical": findings.identical, **keys}
+
+
+def _finish(
+    inventory: Inventory, listing: KeptListing, data: dict[str, Any], lines: list[str], as_json: bool, has_missed: bool
+) -> ExitCode:
+    """Print the result. A node whose volume could not be read may have more, so the outcome is unknown."""
+    if as_json:
+        print_json({"stack": inventory.stack, **data, "unread": list(listing.unknown)})
+    else:
+        unread = [f"{reason}; `{PROGRAM} up --stack {inventory.stack}` starts the node" for reason in listing.unknown]
+        make_console().print(*lines, *unread, sep="\n", soft_wrap=True)
+    return ExitCode.MISSED if has_missed else ExitCode.UNKNOWN if listing.unknown else ExitCode.OK

@@ -1,0 +1,97 @@
+"""Merges the files that a node has kept into a stack, and records or deletes them afterwards (docs/guide/kept.md)."""
+
+import shlex
+import tarfile
+import tempfile
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from pathlib import Path, PurePosixPath
+
+from docker.errors import APIError
+
+from topologies.data.copy.merge import Findings, Merge
+from topologies.data.copy.target_readiness import require_writable
+from topologies.data.copy.target_shards import TargetConnection, connect, disconnect, find_targets
+from topologies.data.scratch_content import snapshot_file
+from topologies.data.scratch_server import DUMP_SECONDS, scratch_server
+from topologies.errors import CheckFailed, NotOurs, Unreachable
+from topologies.health.stored_copies import KeptFiles
+from topologies.hosts.node_containers import Containers
+from topologies.hosts.revival import OWNER_LABEL
+from topologies.hosts.stack_engines import StackEngines
+from topologies.stack.inventory import Access, Inventory, database_count
+
+REPLICA_SECONDS = 20
+
+
+def merge_folder(owner: Inventory, kept: KeptFiles, target: Access, dry_run: bool) -> Findings:
+    """Compare a folder of the stack `owner` with `target`, and write the missing keys unless this is a `dry_run`.
+
+    Raises InvalidInput when the files cannot be loaded, CheckFailed or Unreachable when the target cannot take the keys. Running
+    it again continues an interrupted merge, because the keys that were written are no longer missing.
+    """
+    inventory = target.inventory
+    with _downloaded(owner, kept) as folder:
+        snapshot = replace(snapshot_file(folder, kept.node, database_count(owner.parameters)), may_be_cut=True)
+        with (
+            scratch_server(inventory.stack, "kept", inventory.engine, snapshot) as scratch,
+            closing(scratch.connect(DUMP_SECONDS)) as session,
+        ):
+            shards = find_targets(target)
+            primaries = connect(target, shards)
+            try:
+                merge = Merge(session, primaries, shards)
+                findings = merge.compare()
+                if dry_run or not findings.missing:
+                    return findings
+                merge.require_room(findings.missing)
+                require_writable(target, shards)
+                findings = merge.add_missing(findings)
+                for primary in primaries.values():
+                    _await_replicas(primary)
+                return findings
+            finally:
+                disconnect(primaries)
+
+
+def _await_replicas(primary: TargetConnection) -> None:
+    """The files may be pruned after a merge, so the keys must not depend on one server."""
+    online = sum("state=online" in value for value in primary.info("replication").values())
+    if online and primary.ask("WAIT", online, REPLICA_SECONDS * 1000) < online:  # type: ignore[operator]
+        raise CheckFailed(f"the replicas of {primary.node.name} did not get the merged keys in {REPLICA_SECONDS} s")
+
+
+def mark_merged(owner: Inventory, kept: KeptFiles) -> None:
+    """Record that a person has decided. The node may prune the folder from then on."""
+    _run_in_own(owner, kept, f"cd {shlex.quote(kept.path)} && echo merged > verdict.new && mv verdict.new verdict")
+
+
+def delete_folder(owner: Inventory, kept: KeptFiles) -> None:
+    _run_in_own(owner, kept, f"rm -rf {shlex.quote(kept.path)}")
+
+
+def _run_in_own(owner: Inventory, kept: KeptFiles, script: str) -> None:
+    containers, node = Containers(owner), owner.node(kept.node)
+    found = containers.inspect(node)
+    if found is not None and found["Config"]["Labels"].get(OWNER_LABEL) != owner.owner:
+        raise NotOurs(f"the container {node.container} has another owner; nothing was changed in it")
+    containers.run(node, script)
+
+
+@contextmanager
+def _downloaded(owner: Inventory, kept: KeptFiles) -> Iterator[Path]:
+    """A copy of the folder that only this user can read. The node's own files are never opened by a server."""
+    with tempfile.TemporaryDirectory(prefix="redis-topologies-kept-") as temporary:
+        try:
+            with tempfile.TemporaryFile(dir=temporary) as packed:
+                chunks, _ = StackEngines(owner).of(owner.node(kept.node)).api.get_archive(kept.container, kept.path)
+                packed.writelines(chunks)
+                packed.seek(0)
+                with tarfile.open(fileobj=packed) as archive:
+                    archive.extractall(temporary, filter="data")
+        except (APIError, OSError, tarfile.TarError) as error:
+            raise Unreachable(
+                f"the kept files {kept.name} cannot be copied to {tempfile.gettempdir()}, which TMPDIR chooses: {error}"
+            ) from None
+        yield Path(temporary, PurePosixPath(kept.path).name)

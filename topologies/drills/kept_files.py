@@ -1,0 +1,50 @@
+"""Removes the kept files that a drill has caused, if they hold nothing of the user's that the stack lacks.
+
+Some faults lose writes within their objectives. Where those were the drill's own, nobody has to decide about them.
+"""
+
+from collections.abc import Collection, Iterator
+
+from topologies.data.kept_folders import delete_folder, merge_folder
+from topologies.errors import ToolkitError
+from topologies.health.observation import observe
+from topologies.health.stored_copies import MERGE, KeptFiles, list_kept_files
+from topologies.hosts.node_containers import DATA, Containers
+from topologies.stack.inventory import Access
+from topologies.waiting import wait_until
+
+REVIEW_SECONDS = 30
+POLL_SECONDS = 0.5
+
+
+def undecided_folders(access: Access) -> dict[str, KeptFiles]:
+    inventory = access.inventory
+    return {kept.name: kept for kept in list_kept_files(inventory, [node.name for node in inventory.data_nodes]).undecided}
+
+
+def remove_own_kept_files(access: Access, earlier: Collection[str]) -> Iterator[str]:
+    """Yields a note for each folder that stays for a person. Folders called `earlier` were there before the drill."""
+    advice = f"`{MERGE.format(stack=access.inventory.stack)} --dry-run` shows them"
+    try:
+        wait_until("the nodes to review their files", lambda: _unreviewed(access), REVIEW_SECONDS, POLL_SECONDS)
+        for name, kept in undecided_folders(access).items():
+            if name in earlier:
+                continue
+            findings = merge_folder(access.inventory, kept, access, dry_run=True)
+            if count := len(findings.missing) + len(findings.different):
+                yield f"The kept files {name} have {count:,} keys of applications that are missing or differ; {advice}."
+            else:
+                delete_folder(access.inventory, kept)
+    except ToolkitError as error:
+        yield f"Files that nodes have kept could not be compared with the stack: {error}; {advice}."
+
+
+def _unreviewed(access: Access) -> str:
+    """The replicas whose pinned files are still those from before their last full sync (topologies/node/kept_files.sh)."""
+    containers, script = Containers(access.inventory), f"cat {DATA}/pinned/note 2>/dev/null || :"
+    return ", ".join(
+        node.name
+        for node in observe(access).answering
+        if (link := node.replication) and link.link_up and not node.is_primary
+        if link.replication_id not in (containers.run(access.inventory.node(node.name), script) or link.replication_id)
+    )

@@ -1,0 +1,88 @@
+# Relates a node's data files to the replication stream, to tell whether replaced files hold writes that the stack lacks
+# (docs/decisions/kept-files.md). A history is a replication id. An append-only file does not say which offset it has reached, so the
+# offset is sampled together with the size of the files. Whatever they have grown by since the last sample are further writes.
+#
+# HISTORIES/ID          "BYTES WRITTEN OFFSET NOISE": the size of the log; the offset when the files last changed, and at the last sample;
+#                       the bytes of the stream that were no writes (pings, PUBLISH, WAIT) just before that change
+# HISTORIES/ID.reached  "OFFSET exact|estimated": how much of that history the stack is known to have
+# HISTORIES/ID.vouched  "BYTES CLAIMS": the size of the log at the first start after that history, and what the title said (kept_files.sh)
+# HISTORIES/ID.covered  exists if the other site has all that this node has of it (standby.sh)
+HISTORIES=$DATA/histories
+ENDLESS=999999999999999999 # an offset that no history reaches
+LOG_ONLY_BYTES=23 # a SELECT, which the log may have where the stream has none; it also covers a ping
+TIMESTAMP_BYTES=34 # two annotations of aof-timestamp-enabled
+
+# note_sample NAME VALUE: takes each line of `INFO persistence replication`. It starts no process, and overwrites its line in place.
+note_sample() {
+    case $1:$2 in
+        loading:*) sample_skipped=$2 sample_bytes=0 ;; # the first line
+        master_sync_in_progress:1 | master_link_down_since_seconds:-1) sample_skipped=1 ;;
+        rdb_saves:*) sample_saves=$2 ;;
+        aof_current_size:* | aof_buffer_length:*) sample_bytes=$((${sample_bytes:-0} + $2)) sample_saves='' ;;
+        master_replid:*) sample_history=$2 ;;
+        master_repl_offset:*) [ "${sample_skipped:-1}" = 1 ] || record_sample "$2" 2>/dev/null ;;
+    esac
+}
+
+# A rewrite shrinks the log, which must not count as noise.
+record_sample() {
+    local files="$sample_history $sample_bytes ${sample_saves:-}" gap=$(($1 - sample_bytes)) before=${sample_files:-}
+    [ "${before%% *}" = "$sample_history" ] && [ "$sample_bytes" -ge "$sample_last_bytes" ] || sample_gaps="$gap $gap $gap"
+    [ "$files" = "$before" ] || sample_written=$1 sample_noise=$((gap - ${sample_gaps%% *}))
+    [ "$files $1" = "$before ${sample_offset:-}" ] ||
+        printf '%-80s\n' "$sample_bytes $sample_written $1 $((sample_noise > 0 ? sample_noise : 0))" 1<> "$HISTORIES/$sample_history" || files=''
+    sample_files=$files sample_offset=$1 sample_last_bytes=$sample_bytes sample_gaps="${sample_gaps#* } $gap"
+}
+
+# reach_of HISTORY BYTES: the offset up to which a log of that size has every write. False if it is not known.
+reach_of() {
+    local bytes offset
+    read -r bytes _ offset _ 2>/dev/null < "$HISTORIES/$1" && [ "${bytes:-0}" -gt 0 ] && [ -n "$offset" ] || return
+    echo $((offset + $2 - bytes))
+}
+
+# reach_at PEER HISTORY: what HISTORIES/ID.reached holds, if that node is a primary whose data continues the history. A server knows its
+# present and its previous history until it ends. After a restart its title has them (`vouch_for_files`).
+reach_at() {
+    local reply claim
+    reply=$(printf '%s\n' 'INFO replication' 'CONFIG GET proc-title-template' | ask admin "$1" "$PORT")
+    case $reply in *role:master*) ;; *) return 0 ;; esac
+    case $reply in
+        *"master_replid:$2"*) echo "$(printf '%s\n' "$reply" | field master_repl_offset) exact" ;;
+        *"master_replid2:$2"*) echo "$(($(printf '%s\n' "$reply" | field second_repl_offset) - 1)) exact" ;;
+        *" continues:$2"*) echo "$ENDLESS exact" ;;
+        *" continues:"*"@$2"*) claim=${reply%"@$2"*} && echo "${claim##*[:,]} estimated" ;;
+    esac
+}
+
+# learn_reach HISTORY PEERS: asks them all. An earlier answer stays if none knows the history: servers forget it with their next promotion.
+learn_reach() {
+    local peer best
+    best=$({ for peer in $2; do reach_at "$peer" "$1" & done; wait; } | sort -nr | head -n 1)
+    [ -z "$best" ] || echo "$best" > "$HISTORIES/$1.reached"
+}
+
+# True if the last BYTES of the log in FOLDER only delete, as a primary does for keys that expire. No merge could bring that back.
+only_deletes() {
+    local commands file
+    [ "$(log_bytes "$1" '*.incr.aof')" -ge "$2" ] || return
+    commands=$(log_files "$1" '*.incr.aof' | while read -r file; do tail -c "$2" "$file"; done | tail -c "$2" |
+        tr -d '\000\r' | sed -n '/^\*[0-9][0-9]*$/{n;n;p;}' | tr '[:lower:]' '[:upper:]' | grep -vxE 'SELECT|MULTI|EXEC')
+    [ -n "$commands" ] && ! printf '%s\n' "$commands" | grep -qvxE 'DEL|UNLINK|HDEL'
+}
+
+# verdict_on FOLDER HISTORY: `covered` if the stack has the writes of those files, `lacking BYTES` if not, and nothing if that is unknown.
+# A server that dies has written its last requests to its log, but neither answered nor replicated them. They are taken to be at most
+# a 64th of what it wrote since the last sample, which under a steady load are its last 4 ms.
+verdict_on() {
+    local bytes written offset noise reached how grown lacking slack=$LOG_ONLY_BYTES
+    [ ! -e "$HISTORIES/$2.covered" ] || { echo covered && return; }
+    { read -r bytes written offset noise < "$HISTORIES/$2" && read -r reached how < "$HISTORIES/$2.reached"; } 2>/dev/null || return 0
+    [ -n "$noise" ] && [ -n "$how" ] || return 0
+    grown=$(($(log_bytes "$1") - bytes))
+    if [ "$grown" -gt 0 ]; then written=$((offset + grown)) slack=$((slack + grown / 64)); fi
+    [ "$how" = exact ] || slack=$((slack + noise))
+    ! grep -qx 'aof-timestamp-enabled yes' "$shared/declared.conf" || slack=$((slack + TIMESTAMP_BYTES))
+    lacking=$((written - reached))
+    if [ "$lacking" -le "$slack" ] || only_deletes "$1" "$lacking"; then echo covered; else echo "lacking $lacking"; fi
+}
