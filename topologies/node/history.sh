@@ -62,13 +62,19 @@ learn_reach() {
     [ -z "$best" ] || echo "$best" > "$HISTORIES/$1.reached"
 }
 
-# True if the last BYTES of the log in FOLDER only delete, as a primary does for keys that expire. No merge could bring that back.
+# last_commands FOLDER BYTES: the names of the commands that begin within that many bytes of the end of the log.
+last_commands() {
+    local file
+    for file in $(log_files "$1" '*.incr.aof'); do tail -c "$2" "$file"; done | tail -c "$2" |
+        tr -d '\000\r' | sed -n '/^\*[0-9][0-9]*$/{n;n;p;}' | tr '[:lower:]' '[:upper:]'
+}
+
+# only_deletes FOLDER BYTES: true if that is all that the last bytes of the log do, as on a primary whose keys expire. No merge could
+# bring it back. The command in which those bytes begin counts too.
 only_deletes() {
-    local commands file
-    [ "$(log_bytes "$1" '*.incr.aof')" -ge "$2" ] || return
-    commands=$(log_files "$1" '*.incr.aof' | while read -r file; do tail -c "$2" "$file"; done | tail -c "$2" |
-        tr -d '\000\r' | sed -n '/^\*[0-9][0-9]*$/{n;n;p;}' | tr '[:lower:]' '[:upper:]' | grep -vxE 'SELECT|MULTI|EXEC')
-    [ -n "$commands" ] && ! printf '%s\n' "$commands" | grep -qvxE 'DEL|UNLINK|HDEL'
+    local count
+    count=$(($(last_commands "$1" $(($2 - 1)) | wc -l) + 1))
+    [ "$(last_commands "$1" $(($2 + 4096)) | tail -n "$count" | grep -cxE 'DEL|UNLINK|HDEL|SELECT|MULTI|EXEC')" -eq "$count" ]
 }
 
 # verdict_on FOLDER HISTORY: `covered` if the stack has the writes of those files, `lacking BYTES` if not, and nothing if that is unknown.
@@ -84,5 +90,5 @@ verdict_on() {
     [ "$how" = exact ] || slack=$((slack + noise))
     ! grep -qx 'aof-timestamp-enabled yes' "$shared/declared.conf" || slack=$((slack + TIMESTAMP_BYTES))
     lacking=$((written - reached))
-    if [ "$lacking" -le "$slack" ] || only_deletes "$1" "$lacking"; then echo covered; else echo "lacking $lacking"; fi
+    if [ "$lacking" -le "$slack" ] || only_deletes "$1" $((lacking - slack)); then echo covered; else echo "lacking $lacking"; fi
 }

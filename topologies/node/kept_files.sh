@@ -61,7 +61,7 @@ keep_pinned_files() {
     [ "${1:-}" = covered ] || say "the replaced data files may hold writes that the stack lacks: kept in $folder; see redis-topologies kept list"
 }
 
-is_settled() {
+is_decided() {
     local verdict
     read -r verdict _ 2>/dev/null < "$1/verdict" && { [ "$verdict" = covered ] || [ "$verdict" = merged ]; }
 }
@@ -74,7 +74,7 @@ prune_kept_files() {
     while :; do
         set -- && settled=''
         for folder in "$KEPT"/*; do
-            has_files "$folder" && set -- "$@" "$folder" && is_settled "$folder" && settled=${settled:-$folder}
+            has_files "$folder" && set -- "$@" "$folder" && is_decided "$folder" && settled=${settled:-$folder}
         done
         [ $# -gt 0 ] || return 0
         live_kb=$(du -skc "$DATA/appendonlydir" "$DATA/dump.rdb" 2>/dev/null | tail -n 1 | cut -f 1)
@@ -153,7 +153,7 @@ signal_to_monitoring() {
     local folder
     [ ! -e "$CRASHED" ] || ! me LATENCY HELP | grep -q '^LATENCY' || rm -f "$CRASHED"
     for folder in "$KEPT"/*; do
-        [ -d "$folder" ] && ! is_settled "$folder" && ask monitor 127.0.0.1 "$PORT" COMMAND HELP >/dev/null && break
+        [ -d "$folder" ] && ! is_decided "$folder" && ask monitor 127.0.0.1 "$PORT" COMMAND HELP >/dev/null && break
     done
 }
 
@@ -174,7 +174,6 @@ review_files() {
     signal_to_monitoring
     return 0
 }
-watch_files() { while review_files; do sleep 1; done; }
 
 # Sets `continues`, which the server's title shows (common.sh), to the histories that the caller's note and the files stand for. OFFSET@ID
 # means up to that offset. A bare id means all of it, after a clean stop, so that replicas keep nothing.

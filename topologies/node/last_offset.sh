@@ -32,12 +32,6 @@ record_samples() {
 
 forget_offset() { true > "$LAST_OFFSET"; }
 
-# Runs until the container ends. The file exists from then on, so a second call does nothing.
-start_recording_offsets() {
-    [ -n "$PEERS" ] && [ ! -e "$LAST_OFFSET" ] && forget_offset || return 0
-    (sample_replication | record_samples) < /dev/null > /dev/null 2>&1 &
-}
-
 # False when the append-only file was written two seconds or more after the last record.
 is_offset_current() {
     local recorded_at log
