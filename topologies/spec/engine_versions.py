@@ -14,6 +14,7 @@ class Release:
     """A major.minor version of an engine.
 
     `end_of_life` is an ISO date or a year; empty while none is announced. `debian_suite` is the one that packages this version.
+    `caveat` is what its release notes mean for this toolkit, for a version that was only read about.
     """
 
     name: str
@@ -21,6 +22,7 @@ class Release:
     is_tested: bool = False
     end_of_life: str = ""
     debian_suite: str = ""
+    caveat: str = ""
 
     def __str__(self) -> str:
         return f"{self.name} {self.version}"
@@ -40,8 +42,16 @@ RELEASES = (
     Release("redis", "8.0", is_tested=True, end_of_life="2026-12-01", debian_suite="trixie"),
     Release("redis", "8.2", end_of_life="2030"),
     Release("redis", "8.8", is_tested=True),
+    Release("redis", "8.10"),
+    Release(
+        "redis",
+        "8.12",
+        caveat="copies by key (migrate, replay, a restore into other shards) drop the expiry of set members and BLESS marks, "
+        "and a digest does not compare them",
+    ),
     Release("valkey", "8.1", is_tested=True, end_of_life="2030", debian_suite="trixie"),
     Release("valkey", "9.1", is_tested=True, debian_suite="forky"),
+    Release("valkey", "9.2"),
 )
 """Oldest first."""
 TESTED = tuple(known for known in RELEASES if known.is_tested)
@@ -95,3 +105,5 @@ def version_notes(name: str, version: str, today: date | None = None) -> Iterato
         )
     if not found.is_tested:
         yield f"{found} is untested with this toolkit; tested are {', '.join(reversed(tested))}"
+    if found.caveat:
+        yield f"with {found}, {found.caveat}"

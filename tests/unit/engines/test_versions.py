@@ -144,3 +144,7 @@ def test_a_plan_guesses_the_version_of_an_image_and_says_so(image, version):
     spec = load(f"engine: {{image: '{image}'}}").spec
     assert as_new_stack(spec).engine.version == version
     assert next(planning_notes(spec.engine)).endswith(f"this plan assumes {version}")
+
+
+def test_a_version_that_was_only_read_about_has_its_caveat_among_the_notes():
+    assert "expiry of set members" in list(version_notes("redis", "8.12.0", date(2027, 1, 1)))[-1]
