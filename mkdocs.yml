@@ -52,6 +52,7 @@ nav:
       - Change the topology: guide/change.md
       - Change parameters: guide/parameters.md
       - Upgrade: guide/upgrade.md
+      - Your own passwords: guide/passwords.md
       - Rotate secrets: guide/rotation.md
       - Move slots: guide/reshard.md
       - Repair: guide/repair.md
@@ -61,6 +62,7 @@ nav:
       - Backups: guide/backup.md
       - Point-in-time recovery: guide/point-in-time.md
       - Load files of any Redis: guide/replay.md
+      - Bring back lost writes: guide/kept.md
       - Compare data: guide/digest.md
   - Prove it:
       - Drills: guide/drills.md
@@ -85,6 +87,7 @@ nav:
           - decisions/provisioning.md
           - decisions/who-may-be-primary.md
           - decisions/failover-on-crash.md
+          - decisions/kept-files.md
           - decisions/switchover.md
           - decisions/standby.md
           - decisions/rolling-replacement.md

@@ -56,10 +56,10 @@ def project_of(context: typer.Context, stack: str | None) -> SpecProject | Progr
 
 def stack_of(context: typer.Context, name: str | None) -> Stack:
     """Resolve --stack, given before or after the subcommand. Raises UsageError if it is omitted and there are several."""
-    from topologies.hosts.engine_affinity import on_its_engine  # noqa: PLC0415 - slow, and --help needs no Docker
+    from topologies.commands._chosen_stack import chosen_stack  # noqa: PLC0415 - slow, and --help needs no Docker
 
     name = context.obj if name is None else name
-    return on_its_engine(project_of(context, name).stack(name))
+    return chosen_stack(project_of(context, name), name)
 
 
 def stack_option(*names: str, help_text: str) -> Any:

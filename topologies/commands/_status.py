@@ -3,7 +3,7 @@
 import json
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
@@ -19,7 +19,7 @@ from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
-from topologies.health.stored_copies import list_kept_files, stale_copies
+from topologies.health.stored_copies import KeptListing, list_kept_files, stale_copies, with_kept_files
 from topologies.health.verdict import StackVerdict
 from topologies.hosts.kernel_settings import host_hints
 from topologies.rotation.old_password_use import old_password_use
@@ -139,12 +139,14 @@ def with_backups(judged: StackVerdict, backups: "BackupHealth | None") -> StackV
     )
 
 
-def judge(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
-    """The verdict on the nodes of a stack, its backups and its monitoring."""
+def judge(fleet: Fleet, access: Access, observation: Observation, kept: Future[KeptListing] | None = None) -> StackVerdict:
+    """The verdict on the nodes of a stack, their kept files, its backups and its monitoring."""
     judged, declared = examine(fleet, access, observation), access.inventory.declared
     if judged.state is not StackState.OK:
         ages = (copy.describe(observation.at) for copy in stale_copies(observation, access.inventory).values() if copy.keys)
         judged = replace(judged, warnings=(*judged.warnings, *ages))
+    running = [node.name for node in observation.answering]
+    judged = with_kept_files(judged, kept.result() if kept else list_kept_files(access.inventory, running))
     if can_be_site(declared):
         from topologies.standby.problems import with_other_site  # noqa: PLC0415 - slow, and not every stack needs it
 
@@ -167,7 +169,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         running = [node.name for node in first.answering]
         of_hosts = pool.submit(host_hints, access.inventory, running)
         kept = pool.submit(list_kept_files, access.inventory, running)
-        judged = judge(fleet, access, first)
+        judged = judge(fleet, access, first, kept)
         if judged.state is not StackState.OK:
             from topologies.hosts.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
 

@@ -17,7 +17,10 @@ def main(
         bool, typer.Option("--allow-warnings", help="Accept what works but may not be intended, such as a weak quorum.")
     ] = False,
 ) -> ExitCode:
-    """Check specs and say what is wrong; touches nothing. Ends with 65 for an invalid spec, 10 for a warning."""
+    """Check specs and say what is wrong; touches nothing. Ends with 65 for an invalid spec, 10 for a warning.
+
+    It reads only files. `drift` and `verify` check a running stack, and `doctor` checks this machine.
+    """
     console, worst = make_console(stderr=True), ExitCode.OK
     for file in files:
         try:

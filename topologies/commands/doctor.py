@@ -22,6 +22,8 @@ VERDICTS = {
 def main(as_json: JsonOption = False) -> ExitCode:
     """Check Docker, images, kernel, disk and Pulumi, and suggest fixes. Changes nothing.
 
+    It looks at no stack: `check` reads spec files, and `drift` and `verify` check a running stack.
+
     Exits with 69 when Docker does not answer, 10 when another check fails, 20 when one has no result.
     """
     checks = list(check_machine(state_folder()))

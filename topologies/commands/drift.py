@@ -29,7 +29,10 @@ def table(found: list[Drift]) -> Table:
 
 
 def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
-    """Show every parameter, user, address, image and limit that is not as declared, and problems of shards and slots."""
+    """Show every parameter, user, address, image and limit that is not as declared, and problems of shards and slots.
+
+    It changes nothing. `verify` goes further and tries the stack out; `check` reads spec files, and `doctor` checks this machine.
+    """
     access = stack.access()
     inventory = access.inventory
     with Fleet(access) as fleet:

@@ -26,7 +26,7 @@ GROUPS = {
     "Create": {
         "init": Listed("Write the spec of a new stack.", ("shop --topology cluster",)),
         "plan": Listed("Check a spec and show what it would create.", ("shop.yaml", "shop.yaml --set shards=5")),
-        "check": Listed("Check spec files, for a pre-commit hook.", ("redis/*.yaml",)),
+        "check": Listed("Check spec files without Docker, for a pre-commit hook.", ("redis/*.yaml",)),
         "up": Listed("Bring a stack up.", ("shop.yaml", "--stack shop --set shards=5", "--project ~/shop")),
         "down": Listed("Take a stack down; its data is kept.", ("--stack shop", "shop.yaml --data delete")),
         "doctor": Listed("Show what this machine lacks.", ("--json",)),
@@ -44,7 +44,7 @@ GROUPS = {
         "alerts": Listed(
             "List, test and silence the alerts of a stack.", ("list --stack cluster", "test --stack cluster", "silence 2h")
         ),
-        "drift": Listed("Show what differs from the spec.", ("--stack cluster",)),
+        "drift": Listed("Show the settings of a running stack that differ from its spec.", ("--stack cluster",)),
         "advise": Listed("Find out what to change in a running stack.", ("--stack cluster",)),
         "metrics-config": Listed("Write the configuration of your own Prometheus.", ("--stack cluster",)),
     },
@@ -53,7 +53,7 @@ GROUPS = {
         "promote": Listed("Move the writes to a standby at a second site.", ("--stack shop-dr", "--stack shop-dr --accept-loss")),
         "reshard": Listed("Move slots between shards.", ("--stack cluster --dry-run", "--stack cluster")),
         "rotate": Listed("Replace passwords and certificates without downtime.", ("passwords --stack cluster --grace 1h",)),
-        "repair": Listed("Find out what is wrong with a stack, and repair it.", ("--stack cluster --dry-run",)),
+        "repair": Listed("Find out what is wrong with the running servers, and repair it.", ("--stack cluster --dry-run",)),
         "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
         "recover": Listed("Repair an interrupted or outdated Pulumi state.", ("--stack cluster",)),
     },
@@ -76,10 +76,13 @@ GROUPS = {
             "Load RDB or append-only files into a stack.",
             ("--stack single dump.rdb", "--stack single --accept-loss /var/lib/redis"),
         ),
+        "kept": Listed(
+            "Bring back writes that a failover has lost.", ("list --stack cluster", "merge --stack cluster --dry-run")
+        ),
         "digest": Listed("Compute a fingerprint of all data.", ("--stack cluster",)),
     },
     "Test": {
-        "verify": Listed("Check a running stack against what is declared.", ("--stack cluster",)),
+        "verify": Listed("Test that a running stack does what its spec declares.", ("--stack cluster",)),
         "drill": Listed(
             "Break a running stack under load, and report what it cost.", ("list", "run crash-primary --stack cluster")
         ),
@@ -146,6 +149,13 @@ def overview(
 
     Begin with `init NAME`, then `up NAME.yaml`. In the folder of a Pulumi program that declares a topology, commands work on
     that; --project names another folder.
+
+    Four commands check something. `doctor` checks this machine, and `check` reads spec files. `drift` lists the settings of a
+    running stack that differ from its spec, and `verify` also tries out its logins, persistence and replication.
+
+    Two commands fix something. `repair` fixes the running servers, and `recover` fixes Pulumi's record of them.
+
+    In every command that has them, --dry-run previews, --accept-loss allows it to give up data, and --yes skips its question.
     """
 
 

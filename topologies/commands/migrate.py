@@ -22,6 +22,7 @@ import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.byte_sizes import format_bytes
+from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import (
     JsonOption,
     make_console,
@@ -45,6 +46,7 @@ from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.progress import Report
+from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.servers.connect import ForeignTls, foreign_encryption
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
@@ -209,9 +211,12 @@ def run(
     as_json: JsonOption = False,
     certificate: CertificateOption = None,
     key: KeyOption = None,
+    yes: YesOption = False,
 ) -> None:
     """Copy all data while the source is in use, replicate its changes, and compare. Exits when the stack is in sync."""
     access, found = current_access(stack), find(context, source, LoginFiles(password_file, authority, certificate, key))
+    if replace_data:
+        confirm_replacing(stack, yes)
     began = time.monotonic()
     with progress_output() as (say, report):
         status, compared = copy_source(found, access, replace_data, again, say, report)

@@ -21,7 +21,10 @@ from topologies.stack.stack import Stack
 
 
 def main(context: typer.Context, stack: NameOption = None) -> None:
-    """Repair Pulumi's state after an interruption, or bring an older copy of it up to date. Data volumes are never touched."""
+    """Repair Pulumi's state after an interruption, or bring an older copy of it up to date. Data volumes are never touched.
+
+    It does not look at roles or slots: `repair` fixes the running servers.
+    """
     found, owner = _stack_and_owner(project_of(context, stack), stack)
     follow_stacks({found.name: owner})
     with found.locks.hold(UPDATE):

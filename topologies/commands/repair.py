@@ -38,7 +38,10 @@ def main(
     ] = None,
     as_json: JsonOption = False,
 ) -> ExitCode:
-    """Find out what is wrong with a stack and repair it; data is given up only with --accept-loss."""
+    """Find out what is wrong with a stack and repair it; data is given up only with --accept-loss.
+
+    It works on the running servers. `recover` repairs Pulumi's state instead.
+    """
     access = current_access(stack)
     console = make_console()
     if accept_loss:

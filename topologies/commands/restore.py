@@ -23,6 +23,7 @@ from topologies.backup.restore.into_running_stack import abandon, restore
 from topologies.backup.restore.rebuild_lost_nodes import rebuild
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
+from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.archive import restore as restore_moment
 from topologies.commands.backup import backups_of
@@ -32,6 +33,7 @@ from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.hosts.state_guard import current_access
+from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
 from topologies.stack.spec_project import SpecStack
@@ -65,6 +67,7 @@ def main(
         bool, typer.Option("--abandon", help="Give up an unfinished restore: open the stack with the data that it holds now.")
     ] = False,
     as_json: JsonOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Bring the data of a backup into a running stack: by files where its shape is the same, else key by key."""
     given = {
@@ -81,7 +84,7 @@ def main(
     elif at is not None:
         if shards is not None:
             require_shards(receiver.access().inventory, shards)
-        restore_moment(stack, at, to, replace, as_json)
+        restore_moment(stack, at, to, replace, as_json, yes=yes)
     elif is_made and shards is not None and isinstance(receiver, SpecStack):
         if unfit := [option for option in ("--accept-loss", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
             raise UsageError(f"stack {to} is made by --shards; leave {', '.join(unfit)} out")
@@ -95,6 +98,8 @@ def main(
         report = make_console(stderr=True).print
         with closing(JobContainer()) as job:
             manifest = choose_backup(backups, target, backup, job)
+            if replace:
+                confirm_replacing(receiver, yes)
             if rebuild_first:
                 require_restorable(manifest, target.inventory)
                 report(rebuild(target, manifest) or "no node is missing")

@@ -63,7 +63,10 @@ def exit_code(checks: Iterable[CheckResult]) -> ExitCode:
 
 
 def main(stack: StackOption, as_json: JsonOption = False) -> int:
-    """Check a running stack against what is declared."""
+    """Test that a running stack does what its spec declares: logins, persistence, replication, containers.
+
+    `drift` only compares settings, `check` reads spec files, and `doctor` checks this machine.
+    """
     access = stack.access()
     require_up(access)
     started = time.monotonic()

@@ -6,7 +6,7 @@ from typing import Any
 
 from docker.errors import APIError, NotFound
 
-from topologies.errors import ToolkitError
+from topologies.errors import CheckFailed
 
 IN_USE = ("has active endpoints", "network is being used")
 """As Docker and Podman say it."""
@@ -16,7 +16,7 @@ GUESTS = (MONITORING, "redis-topologies.relay.number")
 """Labels of our containers that join the networks of stacks. They must not keep one, and cannot start with one that is gone."""
 
 
-class NetworkInUse(ToolkitError):
+class NetworkInUse(CheckFailed):
     """Docker keeps a network because of `containers` in it. The message says what frees it.
 
     Without any, Docker has miscounted: that happens now and then when containers start or stop at the same time, and lasts

@@ -5,7 +5,7 @@ from typing import Any
 
 from docker.errors import APIError
 
-from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.progress import Report
@@ -63,7 +63,7 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
                 clients[name].api.join_swarm([f"{hosts[first].address}:{PORT}"], token, advertise_addr=hosts[name].address)
                 report(f"{name} has joined")
     except APIError as error:
-        raise ToolkitError(f"the swarm could not be formed: {error.explanation or error}; run the same command again") from None
+        raise Unreachable(f"the swarm could not be formed: {error.explanation or error}; run the same command again") from None
     _await_ready(clients[first], len(clients))
     for member in outdated_members(clients[first].api.nodes(), {host.address for host in hosts.values()}):
         _remove(clients[first], member)
@@ -91,7 +91,7 @@ def remove_host(others: Mapping[str, HostSpec], lost: HostSpec) -> None:
                     "spec to that one, or `drained: true` if none of them is, then run the same command again"
                 )
     except APIError as error:
-        raise ToolkitError(f"the swarm still has the host at {lost.address}: {error.explanation or error}; try again") from None
+        raise Unreachable(f"the swarm still has the host at {lost.address}: {error.explanation or error}; try again") from None
 
 
 def unknown_managers(members: Iterable[Mapping[str, Any]], known: Collection[str]) -> list[Mapping[str, Any]]:
