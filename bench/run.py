@@ -27,6 +27,7 @@ from bench import (
     endpoint,
     failover,
     migrating,
+    printed_url,
     provisioning,
     resharding,
     rolling_change,
@@ -50,6 +51,7 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "sandbox": sandboxes.compare,
     "endpoint": endpoint.compare,
     "after-switchover": endpoint.compare_after_switchover,
+    "url": printed_url.compare,
     "throughput": throughput.compare,
     "fields": throughput.compare_fields,
 }

@@ -14,6 +14,7 @@ from topologies.drills.events import Fault, Phase, Start
 from topologies.drills.history import read_history
 from topologies.drills.load.load_plan import Load, required_acks
 from topologies.errors import ExitCode, UsageError
+from topologies.hosts.direct_addresses import fastest_connection
 from topologies.hosts.docker_context import use_docker_context
 from topologies.servers.application_client import application_client
 from topologies.stack.connection_variables import url_of
@@ -67,8 +68,8 @@ class DeployedStack:
 
     @property
     def url(self) -> str:
-        """The URL for applications on this machine, with the password."""
-        return url_of(self.connection, "host")
+        """The URL for applications on this machine, with the password. It bypasses `docker-proxy` where it can."""
+        return url_of(fastest_connection(self._stack.connection(), self._stack.access().inventory), "host")
 
     def client(self, user: str = "app", **options: Any) -> Redis | RedisCluster:
         """A redis-py client for this topology; `options` go to redis-py."""

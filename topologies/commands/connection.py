@@ -9,6 +9,7 @@ import typer
 from topologies.commands._command import StackOption, make_console, print_json
 from topologies.errors import UsageError
 from topologies.health.observation import observe
+from topologies.hosts.direct_addresses import fastest_connection
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
 from topologies.spec.checks.standby import can_be_site
@@ -29,8 +30,11 @@ def main(
     as_url: Annotated[bool, typer.Option("--url", help="Print only the URL, with the password.")] = False,
     as_env: Annotated[bool, typer.Option("--env", help="Print NAME=value lines for a shell or Docker Compose.")] = False,
     raw: Annotated[bool, typer.Option("--raw", help="With --env: never quote a value, for `docker run --env-file`.")] = False,
-    as_json: Annotated[bool, typer.Option("--json", help="Print the stack output `connection`, with everything.")] = False,
+    as_json: Annotated[bool, typer.Option("--json", help="Print everything, as in the stack output `connection`.")] = False,
     inside: Annotated[bool, typer.Option("--inside", help="For containers in the stack's network, not this machine.")] = False,
+    published: Annotated[
+        bool, typer.Option("--published", help="The published ports, also where the containers' own addresses are faster.")
+    ] = False,
     user: Annotated[str, typer.Option(metavar="NAME", help="The user to log in as.")] = APPLICATION_USER,
 ) -> None:
     """Show how applications connect. Only --url, --env and --json print the password."""
@@ -39,6 +43,8 @@ def main(
     if raw and not as_env:
         raise UsageError("--raw goes with --env only")
     connection, side = current_connection(stack, user), "inside" if inside else "host"
+    if not (published or (inside and not as_json)):
+        connection = fastest_connection(connection, stack.access().inventory)
     if as_json:
         print_json(connection)
     elif as_url:

@@ -1,0 +1,83 @@
+"""Lets programs on the Docker host reach a stack at the containers' own addresses, which is about twice as fast.
+
+Docker passes every byte of a port that is published on loopback through its process `docker-proxy`. Where the stack's network is
+a bridge of this machine, a program can connect to the same address as that process does. The published ports stay as they are.
+"""
+
+import logging
+from collections.abc import Mapping
+from contextlib import closing
+from ipaddress import IPv4Network, ip_address
+from typing import Any
+
+from docker.errors import DockerException
+
+from topologies.errors import Unreachable
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.host_network import read_routes
+from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.inventory import Inventory
+
+ANSWER_SECONDS = 2
+BRIDGE_ID_LENGTH = 12
+"""Docker names the bridge of a network `br-` and so many characters of the network's id."""
+
+log = logging.getLogger(__name__)
+
+
+def fastest_connection(connection: Mapping[str, Any], inventory: Inventory) -> dict[str, Any]:
+    """The output `connection`, with the containers' own addresses under `host` if this machine reaches them."""
+    if _is_published_on_loopback(inventory) and is_bridge_of_this_machine(inventory):
+        return with_direct_addresses(connection, inventory)
+    return dict(connection)
+
+
+def _is_published_on_loopback(inventory: Inventory) -> bool:
+    """Other addresses bypass the proxy anyway. With `announce`, a cluster would send its clients back to the published ports."""
+    return not (inventory.is_on_hosts or inventory.announced_name) and ip_address(inventory.nodes[0].host).is_loopback
+
+
+def is_bridge_of_this_machine(inventory: Inventory) -> bool:
+    """Whether this machine routes the stack's subnet into that very network.
+
+    An answer at a node's address would prove nothing: another Docker engine or a VPN may use the same subnet. There is no such
+    route with Docker Desktop, Podman, a rootless or a remote engine.
+    """
+    subnet = IPv4Network(inventory.network.subnet)
+    interfaces = {route.interface for route in read_routes() if route.hides(subnet)}
+    if len(interfaces) != 1:
+        return False
+    try:
+        with closing(docker_client(LOCAL_HOST, ANSWER_SECONDS)) as client:
+            network = client.api.inspect_network(inventory.network.name)
+    except (Unreachable, DockerException, OSError) as error:
+        log.info("showing the published ports, because the network %s cannot be inspected: %s", inventory.network.name, error)
+        return False
+    return interfaces == {f"br-{network['Id'][:BRIDGE_ID_LENGTH]}"}
+
+
+def with_direct_addresses(connection: Mapping[str, Any], inventory: Inventory) -> dict[str, Any]:
+    """The output `connection` with each published port under `host` replaced by the address that it leads to. Pure."""
+    containers = [(node.host, node.address, dict(node.published)) for node in inventory.nodes]
+    containers += [(entry.host, entry.address, entry.published) for entry in inventory.endpoints]
+    behind = {
+        f"{host}:{outside}": f"{address}:{inside}" for host, address, ports in containers for inside, outside in ports.items()
+    }
+
+    def direct(name: str, value: Any) -> Any:
+        if name in ("url", "read_url"):
+            login, _, rest = value.rpartition("@")
+            place, _, database = rest.partition("/")
+            return f"{login}@{behind.get(place, place)}/{database}"
+        if name == "address_remap":
+            places = {announced: behind.get(place, place) for announced, place in value.items()}
+            return {announced: place for announced, place in places.items() if place != announced}
+        if name in ("nodes", "sentinels", "startup_nodes"):
+            published = (f"{host}:{int(port)}" for host, port in value)  # Pulumi's state may hold a port as 6379.0
+            return [[host, int(port)] for host, port in (behind.get(place, place).split(":") for place in published)]
+        return value
+
+    changed = {**connection, "host": {name: direct(name, value) for name, value in connection["host"].items()}}
+    if "plaintext" in connection:
+        changed["plaintext"] = with_direct_addresses(connection["plaintext"], inventory)
+    return changed
