@@ -1,8 +1,8 @@
 #!/bin/sh
 # Runs beside each data node of a standby, and keeps it linked to the other site (docs/decisions/standby.md).
-# usage: standby.sh NODE_DIRECTORY start | stop | probe | fence
+# usage: standby.sh NODE_DIRECTORY start | stop | fence | resume | probe
+# shellcheck disable=SC2034 # the sourced scripts read these variables
 set -u
-# shellcheck disable=SC2034 # common.sh reads it
 config=$1 TLS=tls
 . "$config/node.env"
 shared=${config%/*}/$KIND
@@ -11,14 +11,16 @@ shared=${config%/*}/$KIND
 . "${0%/*}/standby_fence.sh"
 umask 077
 
-SITE=$DATA/site # topologies/standby/site.py writes `link`, `ca.crt`, `accept` and `fence`, and reads `state`
+SITE=$DATA/site # docs/decisions/standby.md lists its files
 HELD=$SITE/held.rdb
+JOBS=/tmp/standby
+ANSWERS=$JOBS-probe # each job has a folder of its own
 PROBE_SECONDS=3
-CONNECT_CENTISECONDS=90 # less than the second after which TCP tries again, and might reach a restarted server
+CONNECT_MS=900 # less than the second after which TCP tries again, and might reach a restarted server
 
 # ask_other_site HOST:PORT COMMAND…
 ask_other_site() {
-    host=${1%:*} port=${1#*:}
+    local host="${1%:*}" port="${1#*:}"
     shift
     REDISCLI_AUTH=$SOURCE_PASSWORD VALKEYCLI_AUTH=$SOURCE_PASSWORD timeout "$PROBE_SECONDS" "$client" --tls --cacert "$SITE/ca.crt" \
         --user backup -h "$host" -p "$port" "$@" 2>&1
@@ -27,17 +29,18 @@ ask_other_site() {
 probe_node() { ask_other_site "$1" INFO server persistence replication keyspace > "$ANSWERS/$1"; }
 
 probe() {
+    local address
     . "$SITE/link"
     for address in $SOURCE_NODES; do probe_node "$address" & done
     wait
 }
 
-# False while the server does not answer.
+# False while the server does not answer, or only a part of its answer can be stored: that would look like a node without keys.
 look_at_self() {
-    ask monitor 127.0.0.1 "$PORT" INFO server persistence replication keyspace > "$ANSWERS/self"
+    ask monitor 127.0.0.1 "$PORT" INFO server persistence replication keyspace | cat > "$ANSWERS/self" || return
     read_self
     [ -n "$role" ] || return 1
-    [ "$announced" = 0 ] || exit 0 # promoted, or leaving the stack
+    [ "$announced" = 0 ] || { rm -f "$JOBS-follow.pid"; exit 0; } # promoted, or leaving the stack
 }
 
 # A replica reconnects by itself, and copies whatever it finds. So it has the login only while it opens a link that was checked.
@@ -59,6 +62,7 @@ disconnect() {
 
 # One attempt, right after a last look at the target: it may have died since the probe, and be restarting with other data.
 connect() {
+    local checked=''
     read_info "$target" && checked=$run_id checked_history=$id
     [ "$(me REPLICAOF 127.0.0.1 1 | cut -c 1-2)" = OK ] && give_login &&
         probe_node "$target" && read_info "$target" && [ "$run_id" = "$checked" ] &&
@@ -68,16 +72,14 @@ connect() {
     look_at_self
 }
 
-centiseconds() { read -r up _ < /proc/uptime && echo $((${up%.*} * 100 + 1${up#*.} - 100)); }
-
 # A handshake has no time limit: it may wait long for a snapshot, and its connection leads to the server that was checked.
 await_link() {
-    latest=$(($(centiseconds) + CONNECT_CENTISECONDS))
+    local latest=$(($(now_ms) + CONNECT_MS))
     while :; do
         case $(ask monitor 127.0.0.1 "$PORT" ROLE | sed -n 4p) in
             sync | connected) return 0 ;;
             handshake) latest=0 ;;
-            connecting) [ "$(centiseconds)" -lt "$latest" ] || return 1 ;;
+            connecting) [ "$(now_ms)" -lt "$latest" ] || return 1 ;;
             *) return 1 ;;
         esac
         sleep 0.05
@@ -86,6 +88,7 @@ await_link() {
 
 # Writes a snapshot to HELD, which a full copy does not replace.
 hold_data() {
+    local saved
     disconnect
     me BGSAVE | grep -q started || return
     until saved=$(me INFO persistence) && [ "$(echo "$saved" | field rdb_bgsave_in_progress)" = 0 ]; do sleep 0.1; done
@@ -93,11 +96,16 @@ hold_data() {
     grep -q '^save [0-9]' "$shared/declared.conf" || rm "$DATA/dump.rdb"
 }
 
+# keep_held_data [EVIDENCE]: after a clean stop the other site has every write, so the copy needs nobody's attention.
 keep_held_data() {
+    local kept
     kept=$DATA/kept/$(date -u +%Y%m%dT%H%M%SZ)
-    mkdir -p "$kept" && mv "$HELD" "$kept/dump.rdb" || return
-    rm -rf "$DATA/pinned" # or kept_files.sh would keep the same data again
-    say "the other site may lack writes that this node had: kept in $kept"
+    mkdir -p "$DATA/kept" && mkdir "$kept" || return
+    [ "${1:-}" != clean ] || echo covered > "$kept/verdict"
+    mv "$HELD" "$kept/dump.rdb" || return
+    rm -rf "$DATA/pinned" # this and the next line keep kept_files.sh from reporting the same data again
+    mkdir -p "$DATA/histories" && true > "$DATA/histories/$history.covered"
+    say "the other site has begun another history: this node's data is kept in $kept"
 }
 
 # The target can change its data between the last check and the connection. So the data is on disk before every attempt:
@@ -117,7 +125,7 @@ act() {
             [ "$link,$history" != "up,$source_history" ] || judged=-
             ;;
         connect) if ! needs_snapshot || hold_data; then connect; else decision=unsaved; fi ;;
-        keep) if hold_data && keep_held_data; then judged=kept:$source_run; else decision=unsaved; fi ;;
+        keep) if hold_data && keep_held_data "$evidence"; then judged=kept:$source_run; else decision=unsaved; fi ;;
         older) judged=older && disconnect ;;
         *) disconnect ;;
     esac
@@ -137,7 +145,8 @@ measure_lag() {
 
 # Monitoring may read INFO only, so the priority carries the lag: its seconds plus one, or 0 for unknown.
 publish() {
-    now=$(date +%s) wanted=0
+    local now wanted=0
+    now=$(date +%s)
     [ "$link" != up ] || heard_at=$((now - silence))
     [ "$heard_at" -ge "$synced_at" ] || heard_at=$synced_at
     [ "$synced_at" -eq 0 ] || wanted=$((now > synced_at ? now - synced_at + 1 : 1))
@@ -147,9 +156,10 @@ publish() {
 
 follow() {
     has_login=yes sample='' checked_history=''
-    [ ! -e "$HELD" ] || keep_held_data # an earlier run ended during an attempt
     trap 'take_login; me CONFIG SET replica-priority 0 >/dev/null; exit' TERM
     read -r _ judged history position synced_at heard_at 2>/dev/null < "$SITE/state" || judged=- history=- position=0 synced_at=0 heard_at=0
+    take_login # an earlier run may have ended during an attempt
+    while [ -e "$HELD" ] && ! keep_held_data; do sleep 1; done
     while :; do
         if look_at_self && position_before=$position && asked_at=$(date +%s) && probe && look_at_self; then
             if [ -e "$SITE/accept" ] && rm "$SITE/accept"; then judged=accepted; fi
@@ -164,27 +174,42 @@ follow() {
     done
 }
 
-is_running() { read -r pid 2>/dev/null < "/tmp/standby-$1.pid" && grep -qs standby.sh "/proc/$pid/cmdline"; }
+# is_running JOB: sets `pid`, and the `version` of the scripts that the job runs.
+is_running() { read -r pid version 2>/dev/null < "$JOBS-$1.pid" && grep -qs standby.sh "/proc/$pid/cmdline"; }
 
-# run_once FUNCTION: in the background, unless it runs already.
+present_version() { cat "${0%/*}"/standby*.sh | md5sum | cut -c 1-32; }
+
+# run_once JOB: in the background, unless it runs already.
 run_once() {
+    local log=/proc/1/fd/1 ANSWERS="$JOBS-$1"
     is_running "$1" && return
-    [ -w /proc/1/fd/1 ] && log=/proc/1/fd/1 || log=/dev/null
+    [ -w "$log" ] || log=/dev/null
+    mkdir -p "$ANSWERS" && version=$(present_version) || return
     "$1" >> "$log" 2>&1 &
-    echo $! > "/tmp/standby-$1.pid"
+    echo "$! $version" > "$JOBS-$1.pid"
 }
 
-ANSWERS=/tmp/standby-$2
-mkdir -p "$ANSWERS"
+# The file goes first, so that `resume` does not take the job for one that was killed.
+stop_following() {
+    is_running follow || pid=''
+    rm -f "$JOBS-follow.pid"
+    [ -n "$pid" ] && kill "$pid" || return 0
+    while grep -qs standby.sh "/proc/$pid/cmdline"; do sleep 0.02; done
+}
+
 case $2 in
-    start) run_once follow ;;
+    start)
+        ! is_running follow || [ "$version" = "$(present_version)" ] || stop_following
+        run_once follow
+        ;;
+    stop) stop_following ;;
     fence) true > "$SITE/fence" && run_once fence ;;
-    stop)
-        ! is_running follow || kill "$pid"
-        while is_running follow; do sleep 0.02; done
+    resume) # after a restart, or when a job was killed
+        [ ! -e "$SITE/fence" ] || run_once fence
+        is_running follow || [ ! -e "$JOBS-follow.pid" ] || run_once follow
         ;;
     probe)
-        probe
+        mkdir -p "$ANSWERS" && probe || exit
         for address in $SOURCE_NODES; do
             grep -q ^role: "$ANSWERS/$address" || { echo "it cannot reach $address. $(head -n 1 "$ANSWERS/$address")" && exit 1; }
         done

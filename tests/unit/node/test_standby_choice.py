@@ -1,13 +1,16 @@
 """Whom a node of a standby follows: `standby_choice.sh` on hand-written answers."""
 
+import shutil
 import subprocess
 
 import pytest
 
 from topologies.paths import NODE_SCRIPTS
 
+SHELLS = pytest.mark.parametrize("shell", [("sh",), *([("busybox", "sh")] if shutil.which("busybox") else [])], ids=" ".join)
 
-def info(keys=100, **fields):
+
+def info(keys=100, expires=0, **fields):
     return {
         "redis_version": "8.8.0",
         "run_id": "process",
@@ -16,7 +19,7 @@ def info(keys=100, **fields):
         "loading": 0,
         "master_replid": "one",
         **fields,
-        "db0": f"keys={keys},expires=0",
+        "db0": f"keys={keys},expires={expires},avg_ttl=0",
     }
 
 
@@ -29,14 +32,15 @@ def replica(of=9, link="up", offset=500, **fields):
     return info(role="slave", master_host="site", master_port=of, master_link_status=link, slave_repl_offset=offset, **fields)
 
 
-def restarted(complete_until):
-    """By the source's clock, this node was last in sync at 4970."""
-    return {**NEW, "uptime_in_seconds": 5, "config_file": f"/tmp/complete-until-{complete_until}/server.conf"}  # noqa: S108
+def restarted(last_run):
+    """By the source's clock, this node was last in sync at 4970. Release 0.4 names only the end of the last run."""
+    return {**NEW, "uptime_in_seconds": 5, "config_file": f"/tmp/complete-until-{last_run}/server.conf"}  # noqa: S108
 
 
 DOWN, NEW, STRICT = replica(link="down"), {"master_replid": "two"}, {"min_slaves_good_slaves": 1}
 PROMOTED = {**NEW, "master_replid2": "one", "second_repl_offset": 501}
 STALLED = replica(1, offset=400, master_last_io_seconds_ago=30)
+SESSIONS = replica(link="down", expires=90)
 CASES = {
     # name: this node, the nodes of the other site, the decision
     "a replica before the primary": (DOWN, [primary(2), replica()], "connect site:2"),
@@ -58,6 +62,17 @@ CASES = {
     "a copy is under way": (replica(link="down", master_sync_in_progress=1), [primary(**NEW)], "stay"),
     "a source that restarted with all its writes": (DOWN, [primary(**restarted(4969))], "keep"),
     "a source that restarted with every key of an old copy": (DOWN, [primary(keys=200, **restarted(4960))], "older"),
+    "fewer keys after a clean stop": (DOWN, [primary(keys=10, **restarted("clean-100-4969"))], "keep"),
+    "no keys after a crash": (DOWN, [primary(keys=0, **restarted("crash-100-4969"))], "keep"),
+    "fewer keys after a restore": (DOWN, [primary(keys=10, **restarted("restore-100-4970"))], "keep"),
+    "an old copy that was stopped cleanly": (DOWN, [primary(**restarted("clean-100-4960"))], "older"),
+    "fewer keys after two restarts": (DOWN, [primary(keys=10, **restarted("clean-4980-4990"))], "older"),
+    "a restore after the loss of the data": (DOWN, [primary(keys=10, **restarted("restore-4980-4990"))], "older"),
+    "keys expired during two restarts": (SESSIONS, [primary(keys=10, **restarted("clean-4980-4990"))], "keep"),
+    "keys expired at a source of release 0.4": (SESSIONS, [primary(keys=10, **restarted(4969))], "keep"),
+    "keys expired during a failover": (SESSIONS, [primary(keys=10, **NEW)], "keep"),
+    "new sessions in place of lasting keys": (DOWN, [primary(keys=500, expires=500, **NEW)], "older"),
+    "an empty source of sessions": (replica(link="down", expires=100), [primary(keys=0, **NEW)], "older"),
     "a source that restarted with files of unknown age": (DOWN, [primary(**NEW, uptime_in_seconds=29)], "older"),
     "a source that restarted with its last snapshot": (DOWN, [primary(**PROMOTED, uptime_in_seconds=2)], "connect site:1"),
     "a source that restarted with an earlier snapshot": (
@@ -75,21 +90,22 @@ CASES = {
 }
 
 
-def decide(folder, own, others, judged="-"):
+def decide(folder, own, others, judged="-", shell=("sh",)):
     for name, fields in {"self": own, **{f"site:{number}": node for number, node in enumerate(others, 1)}}.items():
         (folder / name).write_text("".join(f"{field}:{value}\r\n" for field, value in fields.items()))
     nodes = " ".join(f"site:{number}" for number in range(1, len(others) + 1))
     script = """. "$0"; ANSWERS=$1 SOURCE_NODES=$2 judged=$3 history=one position=500
         source_offset=600 synced_at=970 asked_at=1000 PROBE_SECONDS=3
         read_self; position_before=$position; decide; echo $decision; [ $decision != connect ] || echo $target"""
-    command = ["sh", "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
+    command = [*shell, "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
     return " ".join(subprocess.check_output(command, stderr=subprocess.STDOUT, text=True).split())
 
 
+@SHELLS
 @pytest.mark.parametrize("name", CASES)
-def test_decision(tmp_path, name):
+def test_decision(tmp_path, name, shell):
     own, others, expected = CASES[name]
-    assert decide(tmp_path, own, others) == expected
+    assert decide(tmp_path, own, others, shell=shell) == expected
 
 
 @pytest.mark.parametrize(
@@ -111,12 +127,12 @@ def test_a_refusal_lasts_until_it_is_accepted_and_the_data_is_kept(tmp_path, jud
 )
 def test_a_node_has_the_login_for_one_attempt_at_the_server_that_was_checked(tmp_path, answer, states, expected):
     (tmp_path / "states").write_text("\n".join(states.split()) + "\n")
-    functions = (NODE_SCRIPTS / "standby.sh").read_text().partition("umask 077")[2].partition("\nANSWERS=")[0]
+    functions = (NODE_SCRIPTS / "standby.sh").read_text().partition("umask 077")[2].partition("\ncase $2")[0]
     script = f"""DATA=. PORT=0 target=site:1 running=one id=one; {functions}
         me() {{ echo OK; [ $2 = site ] && echo follow >&2 || echo park >&2; }}
         ask() {{ read -r state <&3; printf '\\n\\n\\n%s\\n' $state; }}
         give_login() {{ echo give >&2; }}; take_login() {{ echo take >&2; }}; read_info() {{ run_id=$running; }}
-        probe_node() {{ running={answer}; }}; look_at_self() {{ :; }}; say() {{ :; }}; centiseconds() {{ echo 5; }}
+        probe_node() {{ running={answer}; }}; look_at_self() {{ :; }}; say() {{ :; }}; now_ms() {{ echo 5; }}
         connect 3< states"""
     assert (
         subprocess.check_output(["sh", "-uc", script], cwd=tmp_path, stderr=subprocess.STDOUT, text=True).split()
