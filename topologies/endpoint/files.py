@@ -1,4 +1,4 @@
-"""The endpoint's files on the configuration volume. Pure. They hold no secret."""
+"""Renders the endpoint's HAProxy configuration and Lua settings for the configuration volume. Pure; no file holds a secret."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -46,7 +46,7 @@ defaults
 
 @dataclass(frozen=True)
 class _Server:
-    """An address that a node or a sentinel has, or gets when the stack grows."""
+    """A data node or sentinel that the stack has, or would have after scaling up."""
 
     name: str
     address: str
@@ -58,7 +58,7 @@ class _Server:
 
 
 def endpoint_files(plan: Plan) -> dict[str, str]:
-    """By path on the volume; none without an endpoint."""
+    """Return the text of each file by its path on the configuration volume. A stack without an endpoint has no files."""
     if plan.spec.endpoint is None:
         return {}
     settings = f"return {lua_literal(_settings(plan, plan.spec.endpoint.wait_seconds))}\n"
@@ -66,7 +66,10 @@ def endpoint_files(plan: Plan) -> dict[str, str]:
 
 
 def boot_files(plan: Plan) -> dict[str, str]:
-    """The files that HAProxy reads only when it starts. Scaling, rotation and changes of topology leave them as they are."""
+    """Return the files that HAProxy reads only when it starts, so that a change to them replaces its container.
+
+    They list every server that the stack could ever have. Scaling, rotation and a change of topology therefore do not alter them.
+    """
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(Path(__file__).parent.glob("*.lua"))}
     servers = list(_servers(plan))
     sections = [_listener(listener, servers) for listener in planned_endpoints(plan)[0].listeners]
@@ -83,7 +86,10 @@ def _servers(plan: Plan) -> Iterator[_Server]:
 
 
 def _listener(listener: Listener, servers: list[_Server]) -> str:
-    """Weight 0 keeps HAProxy from ever choosing a server itself."""
+    """Render the `listen` section of one port for clients.
+
+    The Lua script picks the node for each connection. All servers have weight 0, so HAProxy never picks one itself.
+    """
     nodes = [server for server in servers if not server.is_sentinel]
     return (
         f"listen {listener.purpose}{'-tls' if listener.tls else ''}\n"
@@ -97,15 +103,19 @@ def _listener(listener: Listener, servers: list[_Server]) -> str:
 
 
 def _encrypted_watch(server: _Server) -> str:
-    """`trust.lua` adds its server."""
+    """Render a local socket through which the Lua script reaches one server over TLS.
+
+    The section has no `server` line: `trust.lua` adds that at run time, so that a new CA needs no restart.
+    """
     return f"listen watch-{server.name}\n    bind {SOCKETS}/{server.name} mode 600\n"
 
 
 def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:
+    """Return the content of `settings.lua`, which the running endpoint reads again when it changes."""
     spec, declared = plan.spec, {node.name for node in plan.nodes}
 
     def described(server: _Server) -> dict[str, object]:
-        """While TLS is switched on or off, a server may have only one of its two ports."""
+        """Describe a server. `watched_at` lists both ports, because only one may be open while TLS is being switched."""
         encrypted = [f"{SOCKETS}/{server.name}"] if spec.tls.is_on else []
         plain = [f"{server.address}:{server.port}"] if spec.tls.accepts_plaintext else []
         return {
@@ -130,7 +140,7 @@ def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:
 
 
 def lua_literal(value: object) -> str:
-    """A Lua literal. Numbers, booleans and ASCII strings are written as in JSON."""
+    """Write a value as a Lua literal. Numbers, booleans and ASCII strings are written as in JSON."""
     if isinstance(value, Mapping):
         return "{" + ", ".join(f"[{lua_literal(key)}] = {lua_literal(item)}" for key, item in value.items()) + "}"
     return "{" + ", ".join(map(lua_literal, value)) + "}" if isinstance(value, list) else json.dumps(value)
