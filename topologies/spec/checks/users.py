@@ -41,7 +41,7 @@ def passwords(spec: Spec) -> Iterator[SpecFinding]:
 
 def _rules(spec: Spec, path: str, rules: str) -> Iterator[SpecFinding]:
     if _LOGIN.search(rules):
-        reason = "but says who can log in, and every user gets a generated password or the one that `passwords` names"
+        reason = "but says who can log in, and every user gets a generated password"
         yield refuse(path, HIDDEN, reason, "leave out on, off, reset, nopass and passwords")
         return
     if _QUOTES.search(rules):
