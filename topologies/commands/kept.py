@@ -28,7 +28,7 @@ app = new_app(help=__doc__)
 
 Names = Annotated[
     list[str] | None,
-    typer.Argument(metavar="[FOLDER]...", help="Names from `kept list`; default: all that may hold writes that the stack lacks."),
+    typer.Argument(metavar="FOLDER...", help="Names from `kept list`; default: all that may hold writes that the stack lacks."),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show what would be done, and change nothing.")]
 
