@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 from redis import Redis, RedisCluster
 
@@ -17,6 +17,7 @@ from topologies.errors import ExitCode, UsageError
 from topologies.hosts.direct_addresses import fastest_connection
 from topologies.hosts.docker_context import use_docker_context
 from topologies.servers.application_client import application_client
+from topologies.stack.connection_types import Connection
 from topologies.stack.connection_variables import url_of
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.stack import Stack
@@ -62,9 +63,9 @@ class DeployedStack:
         return f"<DeployedStack {self.name}: {self.topology}>"
 
     @property
-    def connection(self) -> dict[str, Any]:
+    def connection(self) -> Connection:
         """The stack output `connection`, with the password."""
-        return self._stack.connection()
+        return cast(Connection, self._stack.connection())
 
     @property
     def url(self) -> str:

@@ -18,7 +18,7 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Annotated, Any
@@ -40,7 +40,7 @@ LOAD_SECONDS = 1200
 READY_SECONDS = 60.0
 
 
-def environment(folder: Path, connection: dict[str, Any], **more: str) -> dict[str, str]:
+def environment(folder: Path, connection: Mapping[str, Any], **more: str) -> dict[str, str]:
     """Environment of the service, with the connection in a private file."""
     file = folder / "connection.json"
     file.touch(mode=0o600)

@@ -3,8 +3,9 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
-from typing import Any
+from typing import Unpack
 
+from topologies.testing.fields import SandboxFields
 from topologies.testing.running import Sandbox
 from topologies.testing.specs import SpecSource, source_in
 from topologies.testing.start import sandbox
@@ -17,7 +18,7 @@ class SandboxFactory:
         self._held, self._folder, self._report_errors = held, folder, report_errors
         self.sandboxes: list[Sandbox] = []
 
-    def __call__(self, spec: SpecSource = None, /, **fields: Any) -> Sandbox:
+    def __call__(self, spec: SpecSource = None, /, **fields: Unpack[SandboxFields]) -> Sandbox:
         """Start a new sandbox from the arguments of `sandbox`. It lasts until the session ends, with no automatic reset."""
         source = source_in(self._folder, fields.pop("spec", spec))
         with self._report_errors():

@@ -1,10 +1,9 @@
 """A running sandbox, as tests use it."""
 
 import logging
-from collections.abc import Mapping
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import urlencode
 
 from redis import Redis, RedisCluster
@@ -16,6 +15,7 @@ from topologies.hosts.stack_engines import StackEngines
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
 from topologies.spec.user_names import APPLICATION_USER
+from topologies.stack.connection_types import Connection
 from topologies.stack.connection_variables import variables
 from topologies.stack.inventory import Access
 from topologies.testing.server_state import Settings, release_clients, settings_of
@@ -42,7 +42,7 @@ class Sandbox:
         self.name: str = stack.name
         self.topology: str = stack.access.inventory.topology
         self.access: Access = stack.access
-        self.connection: Mapping[str, Any] = stack.connection
+        self.connection: Connection = cast(Connection, stack.connection)
         """What `redis-topologies connection --json` prints for a real stack."""
         self.ca_file: Path | None = ca_file
         """With TLS, the certificate with which clients verify the servers."""

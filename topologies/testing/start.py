@@ -5,12 +5,13 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Unpack
 
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.remote_engine import require_local_engine
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.testing.fields import SandboxFields
 from topologies.testing.specs import SpecSource, is_file, sandbox_spec
 from topologies.throwaway.removal import abandoned_sandboxes, remove_sandbox
 from topologies.throwaway.stack import throwaway_stack
@@ -26,7 +27,7 @@ class DockerUnavailable(Unreachable):
 
 
 @contextmanager
-def sandbox(spec: SpecSource = None, /, **fields: Any) -> Iterator["Sandbox"]:
+def sandbox(spec: SpecSource = None, /, **fields: Unpack[SandboxFields]) -> Iterator["Sandbox"]:
     """Start a stack that is ready for writes and faults, and remove it when the `with` block ends.
 
     `spec` is a spec file, which is made small and fast, or the name of a topology. `fields` are fields of a spec, and win over
