@@ -21,13 +21,14 @@ class Change:
 
     `leaving` are running nodes that are no longer declared. `rebalance`: the number of shards has changed. With `accept_loss`, an
     unsynced replica may take over from a leaving primary. `is_other_trust`: the trusted certificates have changed, which alone is
-    not a change of topology.
+    not a change of topology. `was_up`: an earlier update has formed the stack, so blank nodes mean that data was lost.
     """
 
     leaving: tuple[NodeEntry, ...] = ()
     rebalance: bool = False
     accept_loss: bool = False
     is_other_trust: bool = False
+    was_up: bool = False
 
     def __bool__(self) -> bool:
         return bool(self.leaving) or self.rebalance
