@@ -1,0 +1,112 @@
+"""Three judges of a history. They know no topology, accident or command. Pure."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from tests.explore.history import Confirmed, Event, Inspected, Keys, Probed, Ran, Recovered, Struck
+from topologies.errors import ExitCode
+
+MOST_ADVISED = 5
+
+
+@dataclass(frozen=True)
+class Finding:
+    """Two runs have found the same fault if their findings have the same `kind`."""
+
+    kind: str
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.kind}: {self.text}"
+
+
+def judge(history: Sequence[Event]) -> list[Finding]:
+    """The first finding of each kind."""
+    found: dict[str, Finding] = {}
+    for finding in (*no_key_is_lost(history), *no_false_success(history), *the_advice_works(history)):
+        found.setdefault(finding.kind, finding)
+    return list(found.values())
+
+
+def owed_keys(history: Sequence[Event]) -> Keys:
+    """The confirmed keys that the stack must serve.
+
+    A user who gives up data chooses between copies, and so does not give up the keys that every copy has.
+    """
+    owed: Keys = frozenset()
+    in_every_copy: Keys = frozenset()
+    for event in history:
+        if isinstance(event, Confirmed):
+            owed |= event.keys
+            in_every_copy |= event.keys if event.in_every_copy else frozenset()
+        elif isinstance(event, Struck):
+            owed -= event.destroyed
+        elif isinstance(event, Ran) and event.gives_up_data:
+            owed &= in_every_copy
+    return owed
+
+
+def no_key_is_lost(history: Sequence[Event]) -> Iterator[Finding]:
+    for owed, inspected in _inspections(history):
+        if lost := owed - inspected.served - inspected.kept:
+            yield Finding("lost-keys", f"{_some(lost, owed)} are gone, although a copy survived every accident")
+
+
+def no_false_success(history: Sequence[Event]) -> Iterator[Finding]:
+    for owed, inspected in _inspections(history):
+        if aside := (owed - inspected.served) & inspected.kept:
+            yield Finding("unserved-keys", f"status is ok, but {_some(aside, owed)} are only in kept files")
+        if inspected.refusal:
+            yield Finding("ok-without-service", f"status is ok, but an application gets: {inspected.refusal}")
+        if inspected.writable_sites > 1:
+            yield Finding("two-writable-sites", "status is ok, but both sites take writes")
+    for event in history:
+        if isinstance(event, Ran) and event.broken_promise:
+            yield Finding("no-effect", f"`{event.command}` ended with 0, but it is not true that {event.broken_promise}")
+        if isinstance(event, Probed) and event.failure:
+            yield Finding("not-survived", f"status was ok, but after {event.fault}: {event.failure}")
+
+
+def the_advice_works(history: Sequence[Event]) -> Iterator[Finding]:
+    advised: list[Ran] = []
+    is_damaged = False
+    for event in history:
+        if isinstance(event, Struck):
+            is_damaged |= not event.harmless
+        elif isinstance(event, Ran):
+            yield from _ends_properly(event)
+            if event.was_advised and event.gives_up_data and not is_damaged:
+                yield Finding("needless-loss", f"no copy was damaged, but the only way on was `{event.command}`")
+            is_damaged |= event.gives_up_data
+            advised += [event] if event.was_advised else []
+        elif isinstance(event, Recovered):
+            yield from _leads_to_health(advised, event)
+            advised = []
+
+
+def _ends_properly(ran: Ran) -> Iterator[Finding]:
+    last_words = " ".join(ran.text.split())[-300:]
+    if ran.code is None:
+        yield Finding("hang", f"`{ran.command}` did not end: {last_words}")
+    elif "Traceback (most recent call last)" in ran.text:
+        yield Finding("traceback", f"`{ran.command}`: {last_words}")
+    elif ran.code == ExitCode.BROKEN:
+        yield Finding("exit-30", f"`{ran.command}`: {last_words}")
+    if (costs := [advice.gives_up_data for advice in ran.advice]) != sorted(costs):
+        yield Finding("loss-comes-first", f"`{ran.command}` advises to give up data before a way that keeps it")
+
+
+def _leads_to_health(advised: Sequence[Ran], end: Recovered) -> Iterator[Finding]:
+    way = ", ".join(f"`{ran.command}` ({ran.code})" for ran in advised) or "no command that can be run"
+    if end.problems:
+        yield Finding("no-way-out", f"the advice was {way}, and status still says: {'; '.join(end.problems[:3])}")
+    elif len(advised) > MOST_ADVISED:
+        yield Finding("long-way", f"it took {len(advised)} commands: {way}")
+
+
+def _inspections(history: Sequence[Event]) -> Iterator[tuple[Keys, Inspected]]:
+    return ((owed_keys(history[:place]), event) for place, event in enumerate(history) if isinstance(event, Inspected))
+
+
+def _some(keys: Keys, owed: Keys) -> str:
+    return f"{len(keys):,} of {len(owed):,} confirmed keys ({', '.join(sorted(keys)[:3])}, …)"

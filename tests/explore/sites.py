@@ -1,0 +1,133 @@
+"""The stack of a scenario, perhaps with a standby: how it is created, looked at and removed."""
+
+import contextlib
+import os
+import secrets
+import sys
+import tempfile
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+from docker.errors import APIError, NotFound
+from docker.models.containers import Container
+
+from tests.explore import disks
+from tests.explore.scenario import Scenario, spec_of
+from tests.live.harness import COMMAND_SECONDS, Result, Stack, build_image, engine, fresh_name, run
+from tests.live.sweep import end_updates
+from topologies.errors import Unreachable
+from topologies.health.observation import NodeState, observe
+from topologies.stack.inventory import Access, NodeEntry, parse_access
+
+PROGRAM = (
+    sys.executable,
+    "-c",
+    "import sys; sys.argv[0] = 'redis-topologies'; from topologies.commands.main import main; main()",
+)
+"""The command line of the release that is first on PYTHONPATH."""
+
+
+@dataclass
+class Site(Stack):
+    """A stack as the user of an installed package has it, from `up FILE`."""
+
+    known: Access | None = None
+    """The last outputs that it had. A stack that is down, or whose `up` has failed, may have none."""
+
+    def pulumi(self, *arguments: str, seconds: float = COMMAND_SECONDS) -> Result:
+        return run(["pulumi", "--cwd", self.env["REDIS_TOPOLOGIES_PROJECT"], *arguments], self.env, seconds)
+
+    def refresh(self) -> None:
+        with contextlib.suppress(Unreachable):
+            self.known = parse_access(self.outputs(), self.name)
+
+    def running(self) -> dict[str, str]:
+        """The state of each container that is `running` or `paused`, by its name."""
+        found = engine().api.containers(filters={"name": f"redis-{self.name}-"})
+        return {entry["Names"][0].lstrip("/"): entry["State"] for entry in found if entry["State"] in ("running", "paused")}
+
+    def answering(self) -> list[NodeState]:
+        """Only running nodes are asked, because each hung one would cost a timeout."""
+        states, inventory = self.running(), self.known.inventory
+        nodes = tuple(node for node in inventory.nodes if states.get(node.container) == "running")
+        asked = self.known.model_copy(update={"inventory": inventory.model_copy(update={"nodes": nodes})})
+        return list(observe(asked).answering) if nodes else []
+
+    def primaries(self) -> list[NodeState]:
+        return [node for node in self.answering() if node.is_primary and (node.cluster is None or node.cluster.slots)]
+
+    def container_of(self, node: NodeEntry) -> Container | None:
+        try:
+            return engine().containers.get(node.container)
+        except NotFound:
+            return None
+
+
+class Sites:
+    """`live` is the site to which applications write."""
+
+    def __init__(self, sites: list[Site]) -> None:
+        self.all = sites
+        self.live = sites[0]
+
+    @property
+    def other(self) -> Site:
+        """The site that is not live, or the only one."""
+        return next((site for site in self.all if site is not self.live), self.live)
+
+    def follow_promotion(self) -> None:
+        """Applications move when their site has become the standby of the other one."""
+        if self.other is not self.live and self.other.primaries():
+            nodes = [node for node in self.live.answering() if node.info]
+            if nodes and all(node.is_standby for node in nodes):
+                self.live = self.other
+
+
+@contextlib.contextmanager
+def declared_sites(scenario: Scenario, release: Path) -> Iterator[Sites]:
+    """Sites with their spec files, not up yet. `release` is a folder with the package. All is removed at the end."""
+    spec, has_standby = spec_of(scenario), scenario.settings["standby"] == "on"
+    for image in ("{name}-{version}".format(**spec["engine"]), "client", *spec.keys() & {"endpoint"}):
+        build_image(image)
+
+    def names(name: str) -> list[str]:
+        return [f"{name}-a", f"{name}-b"] if has_standby else [name]
+
+    if has_standby:  # both sites are on this Docker engine, and reach each other's published ports through its default bridge
+        spec["network"] = {"address": engine().api.inspect_network("bridge")["IPAM"]["Config"][0]["Gateway"]}
+    with tempfile.TemporaryDirectory(prefix="explore-") as home, contextlib.ExitStack() as cleanup:
+        folder = Path(home)
+        (folder / "state").mkdir()
+        (folder / "passphrase").write_text(secrets.token_hex(16))
+        env = {
+            "PYTHONPATH": os.fspath(release),
+            "XDG_STATE_HOME": f"{folder}/user",
+            "REDIS_TOPOLOGIES_PROJECT": f"{folder}/user/redis-topologies/project",
+            "REDIS_TOPOLOGIES_JSON_ERRORS": "1",
+            "PYTHONUNBUFFERED": "1",
+            "COLUMNS": "1000",
+        }
+        sites = [Site(name, folder, folder / f"{name}.yaml", extra_env=env) for name in names(fresh_name("explore", names))]
+        for site in sites:
+            site.write_spec(spec if site is sites[0] else {**spec, "standby_of": {"stack": sites[0].name}})
+            site.note()
+            cleanup.callback(_remove, site)
+        yield Sites(sites)
+
+
+def _remove(site: Site) -> None:
+    """Remove by labels, which takes a fraction of the time of `down`."""
+
+    def remove(container: Container) -> None:
+        with contextlib.suppress(NotFound, APIError):
+            container.remove(force=True, v=True)
+
+    end_updates(site.name)
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(remove, site.containers()))
+    disks.release(f"redis-{site.name}-")
+    site.remove()
+    site.note_file.unlink(missing_ok=True)
+    assert not site.leftovers(), f"stack {site.name} left behind: {site.leftovers()}"

@@ -1,0 +1,68 @@
+"""A user who knows nothing about Redis, and does only what the product says. Pure: `look`, `type` and `sleep` are given."""
+
+import shlex
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+
+from tests.explore.history import Advice, Ran, Recovered
+from tests.explore.judges import MOST_ADVISED
+from topologies.errors import ExitCode
+
+PAUSE_SECONDS = 3
+LOOKS_BEFORE_A_COMMAND, LOOKS_BEFORE_A_LOSS, LOOKS_BEFORE_GIVING_UP = 1, 4, 8
+"""Much heals by itself. The user waits a little before any command, and longer the more is at stake."""
+ONLY_SHOW = frozenset({"status", "logs", "doctor", "drift", "ls", "cli", "connection", "list", "--dry-run", "--plan", "--help"})
+
+
+@dataclass(frozen=True)
+class Status:
+    """What `status` says about all sites. `kinds` are its problems without the numbers and times in their texts."""
+
+    problems: tuple[str, ...] = ()
+    kinds: frozenset[str] = frozenset()
+    advice: tuple[Advice, ...] = ()
+
+
+def is_action(command: str, stacks: Collection[str]) -> bool:
+    """Whether a command changes something. Docker gets only commands that name a container or volume of the scenario."""
+    program, *words = shlex.split(command)
+    is_ours = program == "redis-topologies" or (program == "docker" and any(f"redis-{stack}-" in command for stack in stacks))
+    return is_ours and not ONLY_SHOW.intersection(words)
+
+
+def follow_advice(
+    look: Callable[[], Status], type_: Callable[[Advice], Ran], sleep: Callable[[float], None], stacks: Collection[str]
+) -> Recovered:
+    """Run advised commands until `status` is ok, and give up when the advice goes in a circle or a command breaks.
+
+    The advice of a refusal comes before that of `status`, and data is given up only when no other advice is left.
+    """
+    tried: dict[tuple[frozenset[str], str], bool] = {}  # whether a command has succeeded for these kinds of problems
+    of_refusal: Sequence[Advice] = ()
+
+    def next_advice(status: Status) -> Advice | None:
+        untried = (advice for advice in (*of_refusal, *status.advice) if (status.kinds, advice.command) not in tried)
+        return min((one for one in untried if is_action(one.command, stacks)), key=lambda one: one.gives_up_data, default=None)
+
+    for _ in range(MOST_ADVISED + 2):
+        status, looks = look(), 0
+        while status.problems and looks < _patience(next_advice(status)):
+            sleep(PAUSE_SECONDS)
+            status, looks = look(), looks + 1
+        if not status.problems or (advice := next_advice(status)) is None:
+            return Recovered(status.problems)
+        ran = type_(advice)
+        if ran.code in (None, ExitCode.BROKEN):
+            break
+        if ran.code == ExitCode.OK:  # what was refused may work now
+            tried = {attempt: True for attempt, has_succeeded in tried.items() if has_succeeded}
+        if ran.code != ExitCode.BUSY:
+            tried[status.kinds, advice.command] = ran.code == ExitCode.OK
+        of_refusal = ran.advice
+    return Recovered(look().problems)
+
+
+def _patience(advice: Advice | None) -> int:
+    if advice is None:
+        return LOOKS_BEFORE_GIVING_UP
+    return LOOKS_BEFORE_A_LOSS if advice.gives_up_data else LOOKS_BEFORE_A_COMMAND

@@ -1,0 +1,36 @@
+"""The search of tests/explore as tests: the scenarios that once failed, and twenty that the commit chooses."""
+
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from tests.explore.judges import judge
+from tests.explore.pairs import choices
+from tests.explore.play import play
+from tests.explore.scenario import Scenario
+from tests.live.harness import ROOT
+from tests.release.run import git
+
+SAVED = sorted((ROOT / "tests/explore/saved").glob("*.yaml"))
+CHOSEN = 20
+
+pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.separate(seconds=70)]
+
+
+def assert_nothing_is_found(scenario: Scenario, folder: Path) -> None:
+    print(f"{scenario.text}The logs are in {folder}")
+    assert [str(finding) for finding in judge(play(scenario, ROOT, folder))] == []
+
+
+@pytest.mark.parametrize("file", SAVED, ids=lambda file: file.stem)
+def test_a_saved_scenario(file: Path, tmp_path: Path) -> None:
+    assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path)
+
+
+@pytest.mark.parametrize("number", range(1, CHOSEN + 1))
+def test_a_scenario_that_the_commit_chooses(number: int, tmp_path: Path) -> None:
+    seed = int(git("rev-parse", "HEAD")[:6], 16)
+    print(f"scenario {number} of seed {seed}")
+    *_, choice = islice(choices(seed), number)
+    assert_nothing_is_found(Scenario.of(choice), tmp_path)
