@@ -6,7 +6,7 @@ MAKEFLAGS += --no-print-directory
 
 STACK ?= cluster
 # Values reach the commands through the environment, never as text of the recipe.
-export STACK NODE SPEC ENGINE DRILL WORKLOAD REPORT DATA HOURS SEED PART ARGS
+export STACK NODE SPEC ENGINE DRILL WORKLOAD REPORT DATA HOURS SEED COUNT PART ARGS
 
 ENV := source ./env.sh
 SETUP := bash toolchain/setup.sh
@@ -20,7 +20,7 @@ RESTART := tests/live/hosts/test_engine_restart.py
 SLOW := $(LIVE) --ignore $(RESTART) tests/live tests/drills
 
 .PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify check test test-live test-full \
-	test-release test-rotation soak bench lint docs
+	test-release test-rotation soak explore bench lint docs
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -91,6 +91,9 @@ test-rotation: ## One step of make test-release, chosen by the commit
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]
 	@$(SETUP) all; $(ENV); python -m tests.soak.run $${HOURS:+--hours "$$HOURS"} $${SEED:+--seed "$$SEED"} $${SPEC:+--spec "$$SPEC"} $$ARGS
+
+explore: ## Generated accidents and commands on throw-away stacks, judged for lost keys, false success and bad advice: SEED= COUNT=
+	@$(SETUP) all; $(ENV); exec python -m tests.explore.run $${SEED:+--seed "$$SEED"} $${COUNT:+--count "$$COUNT"} $$ARGS
 
 bench: ## Times side by side with plain docker and redis-cli
 	@$(SETUP) redis-8.0 client; $(ENV); python -m bench.run $$ARGS

@@ -17,7 +17,10 @@ markdown_extensions:
   - tables
   - toc: {permalink: true}
   - pymdownx.highlight
-  - pymdownx.superfences
+  - pymdownx.tasklist
+  - pymdownx.superfences:
+      custom_fences:
+        - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format }
 exclude_docs: |
   requirements.*
   site_hooks.py
@@ -27,6 +30,7 @@ validation:
 nav:
   - Start: index.md
   - Tutorial: tutorial.md
+  - From nothing to production: production.md
   - Design a stack:
       - Choose a topology: guide/choosing.md
       - Engines and modules: guide/engines.md
@@ -80,6 +84,7 @@ nav:
   - Work on it:
       - Contributing: contributing.md
       - Architecture: architecture.md
+      - The search for faults: explore.md
       - Soak test: soak.md
       - Redis behaviour: redis-behaviour.md
       - Design decisions:
