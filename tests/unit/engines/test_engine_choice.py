@@ -93,6 +93,16 @@ def test_a_temporary_failure_never_decides_the_version(settle):
     assert any(f"{BUILT}redis-8.8, which has no modules" in note for note in settle.notes)
 
 
+@pytest.mark.parametrize("declared", [{}, {"version": "8.8"}])
+def test_behind_a_firewall_the_advice_is_not_to_wait(settle, declared):
+    with pytest.raises(Unreachable) as refusal:
+        settle({}, reason="dial tcp: i/o timeout", **declared)
+    assert "later" not in str(refusal.value)
+    assert "docker save -o redis-8.8.tar redis:8.8`" in str(refusal.value)
+    assert ('version: "8.0"' in str(refusal.value)) is not bool(declared)
+    assert settle({"redis:8.8": REGISTRY["redis:8.8"]}, reason="dial tcp: i/o timeout", **declared).image == "redis:8.8"
+
+
 def test_a_declared_version_is_never_exchanged_for_another(settle):
     with pytest.raises(Unreachable, match=r"(?s)there is no image of redis 8\.8:.*no redis:8\.8.*engine\.image"):
         settle(DEBIAN, version="8.8")

@@ -18,7 +18,7 @@ from topologies.hosts.images.downloads import is_temporary, proxy_variables, wit
 
 DEFAULT_MIRRORS = {"Debian": "http://deb.debian.org/debian", "Debian-Security": "http://deb.debian.org/debian-security"}
 NO_MIRROR = "-"
-TIMEOUT_SECONDS = 60
+CONNECT_SECONDS, TIMEOUT_SECONDS = 10, 60
 DOWNLOADS_AT_ONCE = 8
 
 log = logging.getLogger(__name__)
@@ -78,13 +78,14 @@ def download(url: str) -> bytes:
 
 def _get(url: str) -> bytes:
     try:
-        response = requests.get(url, timeout=TIMEOUT_SECONDS, proxies=_proxies(url))
+        response = requests.get(url, timeout=(CONNECT_SECONDS, TIMEOUT_SECONDS), proxies=_proxies(url))
         response.raise_for_status()
     except requests.RequestException as error:
         if error.response is not None:
             reason = f"HTTP {error.response.status_code}"
         else:  # the text may hold the password of a proxy
-            reason = type(error).__name__ + (", try again later" if is_temporary(str(error)) else "")
+            is_busy = is_temporary(str(error)) and not isinstance(error, requests.Timeout)
+            reason = type(error).__name__ + (", try again later" if is_busy else "")
         raise Unreachable(f"{without_logins(url)} cannot be downloaded ({reason}); DEBIAN_MIRROR names another archive") from None
     return response.content
 

@@ -21,11 +21,27 @@ TEMPORARY = re.compile(
     re.IGNORECASE,
 )
 """The engine, pip and micromamba report a server's answer as text only."""
+SILENCE = re.compile(r"time(d )?out|deadline exceeded|stopped answering|temporary failure in name resolution", re.IGNORECASE)
 
 
 def is_temporary(reason: str) -> bool:
     """Whether an error is worth a retry. An unknown host, a refused connection or login, and a missing image are not. Pure."""
     return TEMPORARY.search(reason) is not None
+
+
+def is_unanswered(reason: str) -> bool:
+    """Whether nobody has answered at all, as behind a firewall that drops outgoing packets. Waiting does not help there. Pure."""
+    return SILENCE.search(reason) is not None
+
+
+def carry_over(image: str, is_built: bool) -> str:
+    """Advice on how to bring an image to a Docker engine that has no access to the internet. Pure."""
+    file = f"{image.rpartition('/')[2].replace(':', '-')}.tar"
+    fetch = "run the same command, which builds the image, then `" if is_built else f"run `docker pull {image} && "
+    return (
+        f"On a machine with access to the internet, {fetch}docker save -o {file} {image}`. Copy that file here, and run "
+        f"`docker load -i {file}`"
+    )
 
 
 def with_retries(attempt: Callable[[], T], report: Report) -> T:

@@ -4,11 +4,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from topologies.errors import InvalidInput, Unreachable
-from topologies.hosts.images.downloads import is_temporary
+from topologies.hosts.images.downloads import carry_over, is_temporary, is_unanswered
 from topologies.hosts.images.image_facts import ImageFacts, read_facts
 from topologies.hosts.images.provide import provide_image, provide_on_hosts, to_stderr
 from topologies.progress import Report
-from topologies.spec.engine_candidates import candidate_images
+from topologies.spec.engine_candidates import candidate_images, official_image
 from topologies.spec.engine_versions import Release, release, tested_versions, version_key
 from topologies.stack.inventory import Engine
 
@@ -64,22 +64,40 @@ def obtain_first(
             chosen = f"warning: the stack gets and keeps {image}, {difference}" if for_stack else f"using {image}"
             report(f"{chosen}, because {'; '.join(reasons[wanted])}")
         return image, facts
-    listed = "".join(f"\n  - {reason}" for failed in reasons.values() for reason in failed)
-    raise Unreachable(
-        f"there is no image of {' or '.join(map(str, reasons))}:{listed}\n"
-        "Give the Docker engine access to a registry, or name an image that it has or can pull in engine.image"
-    )
+    raise _unavailable(reasons)
+
+
+def _unavailable(reasons: Mapping[Release, Sequence[str]], fallback: Release | None = None) -> Unreachable:
+    """The error with every reason, and the ways that work without the internet."""
+    failures = [reason for failed in reasons.values() for reason in failed]
+    lines = [f"there is no image of {' or '.join(map(str, reasons))}:", *(f"  - {reason}" for reason in failures)]
+    if any(map(is_unanswered, failures)):
+        lines.append("Nobody has answered. Unless the network is only down for a moment, a firewall drops this host's packets.")
+    lines.append(f"{carry_over(official_image(next(iter(reasons))), is_built=False)}.")
+    if fallback and fallback.debian_suite:
+        lines.append(
+            f"If this machine reaches a Debian mirror (DEBIAN_MIRROR), another version is built from it: {_field(fallback)}."
+        )
+    lines.append("Or give the Docker engine access to a registry, or name an image that it has or can pull in engine.image")
+    return Unreachable("\n".join(lines))
 
 
 def _require_lasting(reasons: Mapping[Release, Sequence[str]], others: Sequence[Release]) -> None:
     """Raise Unreachable if any failure is temporary, preferably suggesting a version that needs no registry or micromamba."""
     fallback = next((other for other in others if other.debian_suite), others[0])
     for wanted, failures in reasons.items():
-        if temporary := next(filter(is_temporary, failures), None):
+        temporary = list(filter(is_temporary, failures))
+        if any(map(is_unanswered, temporary)):
+            raise _unavailable({wanted: failures}, fallback)
+        if temporary:
             raise Unreachable(
-                f"{wanted} is not available at the moment: {temporary}. Run the command again later, or choose another version "
-                f'in the spec: `engine: {{name: {fallback.name}, version: "{fallback.version}"}}`'
+                f"{wanted} is not available at the moment: {temporary[0]}. Run the command again later, or choose another "
+                f"version in the spec: {_field(fallback)}"
             )
+
+
+def _field(server: Release) -> str:
+    return f'`engine: {{name: {server.name}, version: "{server.version}"}}`'
 
 
 def engine_for(client: Any, name: str, version: str, report: Report = to_stderr) -> Engine:

@@ -18,7 +18,7 @@ from urllib3.exceptions import HTTPError
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import address_of, docker_client, is_without_engine
 from topologies.hosts.images import image_build
-from topologies.hosts.images.downloads import with_retries, without_logins
+from topologies.hosts.images.downloads import carry_over, is_unanswered, with_retries, without_logins
 from topologies.hosts.images.image_recipes import BASE_REPOSITORY, Recipe, recipe_of
 from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
@@ -91,7 +91,9 @@ def _build(client: Any, image: str, recipe: Recipe, report: Report) -> str:
     except (Unreachable, APIError, OSError) as error:
         if not recipe.packages:  # the build that needs this base adds its own name
             raise
-        raise Unreachable(f"the image {image} cannot be built: {error}") from None
+        # A server has an official image, which `node_images.py` advises instead.
+        advice = f". {carry_over(image, is_built=True)}" if is_unanswered(str(error)) and not recipe.server else ""
+        raise Unreachable(f"the image {image} cannot be built: {error}{advice}") from None
 
 
 def _base(client: Any, suite: str, report: Report) -> str:
