@@ -39,6 +39,7 @@ def main(context: typer.Context, stack: NameOption = None) -> None:
                 _report(note)
         else:
             recover(found)
+            StateGuard.of(found, owner).save()
     _report(f"stack {found} can go on")
 
 

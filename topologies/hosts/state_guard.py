@@ -75,6 +75,8 @@ class StateGuard:
     def save(self, running: Generation | None = None) -> None:
         """Write the state to each host whose copy differs. Call it after every update, even a failed one.
 
+        The Pulumi program calls it too, but that is too early after Ctrl-C and with PULUMI_SKIP_CHECKPOINTS.
+
         A caller inside an update passes its generation as `running`. Pulumi may write the state only after the program has ended,
         and a copy of the previous state would then look like another branch. A failure is only a warning, because the update has
         happened.

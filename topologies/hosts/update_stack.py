@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import clients_or_errors, use_no_certificates
 from topologies.hosts.http_proxy import bypass_proxy_for_engine
-from topologies.hosts.state_guard import require_current_state
+from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.stack.absent_hosts import excluded, leave_out, resources_on
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE
@@ -32,7 +32,10 @@ def update_stack(stack: Stack, refresh: bool = False, changes: Mapping[str, str]
         leave_out(home, silent)
         options = excluded(resources_on(home.state["deployment"]["resources"], silent)) if silent else []
         with as_deployed(stack, changes):
-            return home.up(*(["--refresh"] if refresh else []), *options, *program_options(stack, options))
+            try:
+                return home.up(*(["--refresh"] if refresh else []), *options, *program_options(stack, options))
+            finally:
+                StateGuard.of(stack).save()
 
 
 def _silent_unused_hosts(inventory: Inventory) -> list[str]:

@@ -1,8 +1,10 @@
-"""The owner id that a stack has, however the URL of its backend is spelled.
+"""Stores the owner id of a stack in a remote Pulumi backend, so that the id does not depend on the backend's URL.
 
-One remote backend has many URLs (`?profile=…`, another login, another name of its host), and no rule can tell all that mean the
-same. So an id is derived from the URL only once, and then kept in a tag of the Pulumi stack, which outlives `pulumi destroy`. A
-local backend has a file for this purpose, see `ownership.py`.
+The owner id is a label on every Docker object of the stack, and the first one is derived from the URL of the backend. But one
+remote backend has many URLs: two users may differ in `?profile=…`, the login or the host name. Each would get an id of their own,
+and take the stack for a stranger's. So the first id is stored in a tag of the Pulumi stack, and tags survive `pulumi destroy`.
+
+A local backend needs no tag, because its folder has an identity file; see `ownership.py`.
 """
 
 import hashlib
@@ -19,25 +21,29 @@ from topologies.stack.ownership import owner_id
 from topologies.stack.stack_config import PROJECT
 
 LABELLED_TYPES = ("docker:index/container:Container", "docker:index/network:Network")
-"""Not volumes: one that was adopted keeps the label of its former owner."""
+"""The resources whose owner label is reliable. An adopted volume still has the label of its former owner."""
 NO_TAGS = "does not support stack tags"
-"""What older versions of Pulumi say of a self-managed backend."""
+"""Part of the error with which older versions of Pulumi refuse tags in a self-managed backend, such as S3."""
 
 
 @dataclass(frozen=True)
 class OwnerRecord:
-    """Where the id of `stack` is kept: with the Pulumi stack `home`."""
+    """The tag that holds the owner id of `stack`. It is on the Pulumi stack `home`, which may contain several stacks."""
 
     stack: str
     home: PulumiStack
 
     @property
     def tag(self) -> str:
-        """The name of a tag has at most 40 characters."""
+        """The name of the tag. The stack's name is hashed, because Pulumi allows only 40 characters."""
         return f"{PROJECT}-owner:{hashlib.sha256(self.stack.encode()).hexdigest()[:12]}"
 
     def read(self) -> str | None:
-        """The id in the tag. A stack of an earlier release has it in its state, or while it is down in what it has kept."""
+        """Return the stored owner id, or None for a new stack.
+
+        Earlier releases wrote no tag. Their id is read from the labels in the state, or, if the stack is down, from the record
+        that `down` has left (`kept.py`).
+        """
         tags = self._tags()
         owner = tags.get(self.tag) or owner_in_state(self.home.export(), self.stack)
         if owner is None and tags and (kept := read_record(self.home, self.stack)):
@@ -58,7 +64,7 @@ class OwnerRecord:
 
 
 def owner_in_state(exported: Mapping[str, Any], stack: str) -> str | None:
-    """The owner label of a stack's objects in an exported state. Pure."""
+    """Read the owner id from the labels of a stack's resources in an exported state; None if it has none. Pure."""
     for resource in (exported.get("deployment") or {}).get("resources") or ():
         if resource["type"] in LABELLED_TYPES:
             labels = {entry["label"]: entry["value"] for entry in resource["inputs"].get("labels") or ()}
@@ -68,9 +74,9 @@ def owner_in_state(exported: Mapping[str, Any], stack: str) -> str | None:
 
 
 def owner_of(stack: str, home: PulumiStack) -> str:
-    """The owner id of a stack from a spec file: the recorded one, else a new one."""
+    """Return the owner id of a stack that a spec file declares: the stored id, or else one derived from the backend."""
     url = home.workspace.backend_url
     if home.workspace.backend_folder is None:
-        with suppress(Unreachable):  # the stack or its backend is lost, and its volumes and backups must still be found
+        with suppress(Unreachable):  # even if the backend has lost the stack, commands must find its volumes and backups
             return OwnerRecord(stack, home).read() or owner_id(stack, url)
     return owner_id(stack, url)

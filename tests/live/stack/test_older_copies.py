@@ -72,6 +72,23 @@ def test_a_rotation_applies_no_edit_and_an_older_state_does_not_undo_it(tmp_path
             revoked.ping()
 
 
+@pytest.mark.release
+def test_the_hosts_get_their_copy_although_pulumi_skips_checkpoints(tmp_path, pytestconfig):
+    def by_plain_pulumi():
+        stack.configure(**{"parameters.slowlog-max-len": "256"})
+        stack.up().ok().says(f"redis-topologies recover --stack {stack.name}")
+        stack.script("recover").ok()
+
+    with deployed_stack("skips", SPEC, tmp_path, pytestconfig) as stack:
+        stack.extra_env["PULUMI_SKIP_CHECKPOINTS"] = "true"
+        for change in (by_plain_pulumi, lambda: stack.script("rotate", "passwords", "--grace", "0s").ok()):
+            with state_put_back(stack.folder, stack.stack_file):
+                change()
+                current = stack.outputs()
+            stack.script("recover").ok().says("was older")
+            assert stack.outputs() == current
+
+
 @pytest.mark.full
 def test_shards_and_an_authority_that_plain_pulumi_has_added_stay(tmp_path, pytestconfig):
     spec = {"topology": "cluster", "replicas": 0, "tls": "required"}
@@ -114,7 +131,8 @@ def test_the_same_holds_in_a_program_whose_application_gets_the_new_password(tmp
     runtime = {"name": "python", "options": {"toolchain": "pip", "virtualenv": sys.prefix}}
     (tmp_path / "Pulumi.yaml").write_text(json.dumps({"name": name, "runtime": runtime}))
     (source := tmp_path / "__main__.py").write_text(PROGRAM.format(users=SPEC["users"], other="first"))
-    program = Program(tmp_path, "dev", own_backend(tmp_path) | {"XDG_STATE_HOME": str(tmp_path)})
+    variables = {"XDG_STATE_HOME": str(tmp_path), "PULUMI_SKIP_CHECKPOINTS": "true"}  # the program cannot save the copy then
+    program = Program(tmp_path, "dev", own_backend(tmp_path) | variables)
 
     def command(line):
         return run(["redis-topologies", *line.split(), "--project", str(tmp_path)], program.env)
@@ -139,5 +157,8 @@ def test_the_same_holds_in_a_program_whose_application_gets_the_new_password(tmp
         assert command("connection --url").ok().output == url
         assert redis.Redis.from_url(command("connection --url --user reports").ok().output.strip()).ping()
         assert ids().keys() == deployed.keys()
+        with state_put_back(tmp_path, tmp_path / "Pulumi.dev.yaml"):
+            command("up --skip-preview").ok()
+        command("recover").ok().says("was older")
         source.write_text("")
         command("rotate passwords").failed(ExitCode.INVALID).says("no longer declares")

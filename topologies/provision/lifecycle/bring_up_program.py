@@ -48,7 +48,7 @@ def bring_up_program(
     Raises Busy while another process changes one of the stacks, and the reason if the update fails.
     """
     home = project.home
-    owners = {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
+    owners = _owners(home, options)
     follow_stacks(owners)
     if owners:
         home.unlock()
@@ -63,11 +63,22 @@ def bring_up_program(
         undo = undo_advice(target, changes) if target and changes else ""
         if target and changes:
             _override(target, changes)
+        locks.callback(_save_copies, project, options)
         with with_advice(undo):
             code = _update(project, owners, ["up", *([] if sys.stdin.isatty() else ["--yes"]), *options])
     if code == ExitCode.OK and not any(option.startswith((*OTHER_STACK, "--json", "-j")) for option in options):
         _report_addresses(project)
     return code
+
+
+def _owners(home: PulumiStack, options: Sequence[str]) -> dict[str, str]:
+    """The owner id of each deployed stack."""
+    return {one.stack: one.owner for one in _deployed_state(home, options).objects if one.stack}
+
+
+def _save_copies(project: ProgramProject, options: Sequence[str]) -> None:
+    for stack, owner in _owners(project.home, options).items():
+        StateGuard.of(project.by_full_name(stack), owner).save()
 
 
 def _named_stack(project: ProgramProject, name: str | None, deployed: Collection[str]) -> ProgramStack:

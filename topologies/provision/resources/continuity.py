@@ -1,6 +1,7 @@
 """Carries a stack's generation, its settings and the secrets of kept data over from earlier updates."""
 
 import atexit
+import os
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
@@ -13,6 +14,7 @@ from topologies.hosts.state_guard import StateGuard
 from topologies.provision.resources.as_deployed import settings_as_deployed
 from topologies.provision.resources.running_program import running_home
 from topologies.provision.resources.topology import TopologyArgs
+from topologies.pulumi_cli import failure_log
 from topologies.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.host_names import LOCAL_HOST
@@ -38,6 +40,11 @@ def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClie
     generation = guard.require_current(change)
     if not pulumi.runtime.is_dry_run():
         atexit.register(guard.save, generation)
+        if os.environ.get("PULUMI_SKIP_CHECKPOINTS", "").lower() in ("1", "true") and failure_log.VARIABLE not in os.environ:
+            pulumi.log.warn(
+                f"with PULUMI_SKIP_CHECKPOINTS, plain Pulumi cannot renew the copy of the state on the Docker hosts of stack "
+                f"{stack}; afterwards run `redis-topologies recover --stack {stack}`, which does that"
+            )
     return str(generation)
 
 
