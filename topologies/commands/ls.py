@@ -1,5 +1,6 @@
 """Lists all stacks with their verdict."""
 
+import os
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, replace
 
@@ -14,7 +15,7 @@ from topologies.health.observation import look
 from topologies.health.problem_types import StackState
 from topologies.hosts.docker_context import DockerEndpoint, use_endpoint
 from topologies.hosts.engine_affinity import engine_of
-from topologies.hosts.labelled_stacks import stacks_on_chosen_engine
+from topologies.hosts.labelled_stacks import LabelledStack, stacks_on_chosen_engine
 from topologies.pulumi_cli.failures import NoStack
 from topologies.servers.node_connections import Fleet
 from topologies.stack.find_project import find_project, project_for_files
@@ -52,7 +53,9 @@ def main(as_json: JsonOption = False) -> ExitCode:
     Exits with 10 when a deployed stack is degraded or down, and with 20 when the state of one is unknown.
     """
     stacks, unreadable = known_stacks()
-    others = rows_of_other_owners(stacks)  # first, because `rows_of` switches the Docker engine
+    on_engine = stacks_on_chosen_engine()
+    stacks += stacks_of_colleagues(on_engine, stacks)
+    others = rows_of_other_owners(on_engine, stacks)
     rows = [*rows_of(stacks), *unreadable, *others]
     if as_json:
         print_json([asdict(row) for row in rows])
@@ -100,11 +103,24 @@ def rows_of(stacks: list[Stack]) -> list[Row]:
     return sorted(rows, key=lambda row: row.stack)
 
 
-def rows_of_other_owners(stacks: list[Stack]) -> list[Row]:
+def stacks_of_colleagues(on_engine: list[LabelledStack], known: list[Stack]) -> list[Stack]:
+    """The stacks that others have brought up in a backend that this user shares with them."""
+    if not os.environ.get("PULUMI_BACKEND_URL"):
+        return []
+    names = {stack.name for stack in known}
+    try:
+        project = project_for_files()
+    except UsageError:  # the environment names a program
+        return []
+    candidates = ((project.stack(found.name), found.owner) for found in on_engine if found.name not in names)
+    return [stack for stack, owner in candidates if _may_be(stack, owner)]
+
+
+def rows_of_other_owners(on_engine: list[LabelledStack], stacks: list[Stack]) -> list[Row]:
     """The stacks on the selected Docker engine that are none of `stacks`."""
     known = {stack.name: stack for stack in stacks}
     rows = []
-    for found in stacks_on_chosen_engine():
+    for found in on_engine:
         if found.name not in known or not _may_be(known[found.name], found.owner):
             verdict = f"of another Pulumi state (owner id {found.owner})" + ("" if found.nodes else "; only its data is left")
             rows.append(Row(found.name, "", OTHER_OWNER, verdict, nodes=found.nodes))
@@ -126,7 +142,7 @@ def row_of(stack: Stack) -> Row:
     """Check one stack. An error gives the state unknown, so that the other stacks are still listed."""
     row = Row(stack.name, "")
     try:
-        row = replace(row, source=str(stack.spec_file() if isinstance(stack, SpecStack) else stack.project.folder))
+        row = replace(row, source=_source(stack))
         if "inventory" not in stack.outputs():
             return row
         access = stack.access()
@@ -139,6 +155,12 @@ def row_of(stack: Stack) -> Row:
     except (ToolkitError, DockerException) as error:
         return replace(row, state=StackState.UNKNOWN, verdict=f"unknown: {error}")
     return replace(row, state=verdict.state, verdict=verdict.line)
+
+
+def _source(stack: Stack) -> str:
+    if not isinstance(stack, SpecStack):
+        return str(stack.project.folder)
+    return str(stack.spec_file()) if stack.is_declared else ""
 
 
 def table(rows: list[Row]) -> Table:

@@ -14,6 +14,7 @@ from topologies.hosts.engine_affinity import on_its_engine
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
 from topologies.provision.lifecycle.confirmation import require_meant
+from topologies.provision.lifecycle.preview import preview, preview_program
 from topologies.stack import consent
 from topologies.stack.find_project import project_for_files
 from topologies.stack.intended_stack import note_about
@@ -32,6 +33,7 @@ def main(
         typer.Option("--set", metavar="PATH=VALUE", help="Override a field of the spec, also for later updates. Repeatable."),
     ] = None,
     unset: Annotated[list[str] | None, typer.Option(metavar="PATH", help="Remove such an override. Repeatable.")] = None,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the update and show its steps; change nothing.")] = False,
     accept_loss: Annotated[
         bool, typer.Option("--accept-loss", help="Go on even if data or a quorum could be lost. For this update only.")
     ] = False,
@@ -47,9 +49,11 @@ def main(
     changes = {**dict.fromkeys(unset or ()), **overrides_of(settings or [])}
     refuse_secrets(changes, stack)
     file, options = spec_argument(take_verbose(context.args))
-    options += ["--yes"] if yes else []
+    options += ["--yes"] if yes and not dry_run else []
     project = project_for_files(project_options(context)) if file else project_of(context, stack)
     if isinstance(project, ProgramProject):
+        if dry_run:
+            return preview_program(project, options, stack, changes, accept_loss)
         return bring_up_program(project, options, stack, changes, accept_loss)
     if SPEC_KEY in changes and not file:
         raise UsageError("name another spec as an argument: `redis-topologies up FILE --stack NAME`")
@@ -62,4 +66,6 @@ def main(
         note(note_about(target))
     if accept_loss:
         target.home.variables[consent.VARIABLE] = target.name
-    return bring_up(target, options, changes, Path(file).resolve() if file else None, may_switch_file=stack is not None)
+    return (preview if dry_run else bring_up)(
+        target, options, changes, Path(file).resolve() if file else None, may_switch_file=stack is not None
+    )

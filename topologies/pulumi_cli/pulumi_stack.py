@@ -95,6 +95,10 @@ class PulumiStack:
         """The state as it is now, with encrypted secrets."""
         return self._from_file(with_secrets=False) or self._export()
 
+    def local_export(self) -> dict[str, Any]:
+        """Like `export`, but Pulumi is never started: empty unless a local backend has the stack."""
+        return self._from_file(with_secrets=False) or {}
+
     def _from_file(self, with_secrets: bool) -> dict[str, Any] | None:
         workspace = self.workspace
         if not (self.name and workspace.backend_folder):

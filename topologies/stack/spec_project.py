@@ -21,11 +21,13 @@ from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.ownership import write_once
 from topologies.stack.program_state import stacks_in_state
-from topologies.stack.recorded_owner import owner_of
+from topologies.stack.recorded_owner import owner_in_state, owner_of
 from topologies.stack.stack import Changes, Project, Stack
 from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KEY, SPECS, StackConfig, configured_stacks
 
 FOLDER_VARIABLE = "REDIS_TOPOLOGIES_PROJECT"
+PREVIEW_VARIABLE = "REDIS_TOPOLOGIES_PREVIEW_CONFIG"
+"""Gives the Pulumi program of a dry run the changes of its configuration. JSON: values by key, and null for a removal."""
 PROGRAM_IMPORT = "from topologies.provision.program import run"
 BUILT_IN_FILES = {
     # Without a toolchain, Pulumi picks uv or Poetry when any parent folder has their lock file.
@@ -149,7 +151,12 @@ class SpecStack(Stack):
 
     @cached_property
     def owner(self) -> str:
-        return self.config.settings().get(OWNER_KEY) or owner_of(self.name, self.home)
+        # Without a configuration, only the state tells that a colleague has adopted the stack.
+        adopted = self.config.settings().get(OWNER_KEY) if self.config.file.exists() else self._owner_in_state()
+        return adopted or owner_of(self.name, self.home)
+
+    def _owner_in_state(self) -> str | None:
+        return owner_in_state(self.home.local_export(), self.name)
 
     @property
     def is_declared(self) -> bool:
@@ -208,6 +215,10 @@ class SpecStack(Stack):
 
     def override(self, changes: Changes) -> None:
         self.home.configure({f"{PROJECT}:{path}": value for path, value in changes.items()})
+        self.forget_owner()
+
+    def forget_owner(self) -> None:
+        """Read the owner id again, because the configuration has changed."""
         vars(self).pop("owner", None)
 
     def rotations(self) -> Rotations:

@@ -47,6 +47,7 @@ def listed(monkeypatch, capsys):
             monkeypatch.setattr(ls, finder, lambda: project)
         return exit_code(ls.main, options), capsys.readouterr().out
 
+    monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)
     monkeypatch.setattr(ls, "noted_programs", dict)
     monkeypatch.setattr(ls, "Fleet", nullcontext)
     monkeypatch.setattr(ls, "look", lambda access, _inventory: access.seen)

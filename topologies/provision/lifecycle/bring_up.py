@@ -55,7 +55,7 @@ def bring_up(
     with stack.locks.hold(UPDATE):
         require_current_state(stack)
         take_over_settings(stack, _report, None if may_switch_file else file)
-        changes = {**(changes or {}), **({SPEC_KEY: str(file)} if file and not _has_spec(stack, file) else {})}
+        changes = with_spec_file(stack, changes, file)
         spec = stack.spec(changes)
         confirm_removals(stack, spec, has_yes(options))
         if not spec.hosts:
@@ -80,7 +80,7 @@ def bring_up(
             with with_advice(undo):
                 code = run_update(stack.home, arguments, _report, again, variables)
         finally:
-            StateGuard.of(stack).save()  # the program cannot save the copy after Ctrl-C, or with ONE_STATE_WRITE
+            StateGuard.of(stack).save()
         if code == ExitCode.INTERRUPTED:
             _report(f"interrupted; {again} continues from here")
             return code
@@ -110,6 +110,8 @@ def take_over_settings(stack: SpecStack, report: Report, file: Path | None = Non
         changes = deployed_settings.take_over(stack.config, stack.home, require_same_file)
     except NoStack:
         return
+    if OWNER_KEY in changes:
+        stack.forget_owner()
     for line in deployed_settings.describe(changes):
         report(f"taken over from the deployed stack: {line}")
 
@@ -121,6 +123,11 @@ def _confirm_adoption(stack: SpecStack, former_owner: str | None, yes: bool) -> 
     except (Declined, KeyboardInterrupt):
         stack.override({OWNER_KEY: former_owner})
         raise
+
+
+def with_spec_file(stack: SpecStack, changes: Changes | None, file: Path | None) -> Changes:
+    """`changes`, and the setting that names `file` unless the stack has it already."""
+    return {**(changes or {}), **({SPEC_KEY: str(file)} if file and not _has_spec(stack, file) else {})}
 
 
 def _has_spec(stack: SpecStack, file: Path) -> bool:

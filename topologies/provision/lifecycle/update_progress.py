@@ -8,6 +8,7 @@ from typing import IO, Any
 from urllib.parse import quote
 
 from topologies.errors import CheckFailed, ExitCode, Unreachable
+from topologies.hosts.direct_addresses import fastest_connection
 from topologies.monitoring.shared_container import page_directions
 from topologies.progress import Report
 from topologies.provision.lifecycle.update_failure import Complaint, failure_of
@@ -42,6 +43,16 @@ STEPS = {
     ("Monitoring", "create", BEGINS): "registering the stack for monitoring",
 }
 """Progress lines, by the kind of resource, Pulumi's operation and the event. The nodes report the rest themselves."""
+PLANNED_STEPS = {
+    ("Container", "create"): "would start {name}",
+    ("Container", "replace"): "would replace {name}",
+    ("Container", "update"): "would update the container of {name}",
+    ("Container", "delete"): "would remove {name}",
+    ("Certificates", "update"): "would update the certificates",
+    ("Convergence", "update"): "would bring the nodes in line with the spec",
+    ("Restoration", "create"): "would restore the backup",
+}
+"""The same for a dry run."""
 DOCKER_OBJECTS = {"Container": "{name}", "Volume": "volume {name}", "Network": "the network", "RemoteImage": "the image"}
 """How an error names a resource of Pulumi's Docker provider, by its kind."""
 NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "see the nodes": "status", "check it": "verify"}
@@ -50,7 +61,7 @@ NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "s
 def run_update(
     home: PulumiStack, arguments: Sequence[str], report: Report, again: str, variables: Mapping[str, str] | None = None
 ) -> int:
-    """Run `up`, `destroy` or `refresh` without questions; returns OK or INTERRUPTED. Warnings go to stderr.
+    """Run `up`, `preview`, `destroy` or `refresh` without questions; returns OK or INTERRUPTED. Warnings go to stderr.
 
     Raises the reason of a failure as one ToolkitError. `again` names the command with which the user continues after it.
     """
@@ -59,8 +70,9 @@ def run_update(
     complaints: list[Complaint] = []
     with failure_log() as failures:
         with shown_progress(report, _warn, complaints.append) as events:
-            variables = {**(variables or {}), **failures.variables}
-            code = home.run_in_terminal([*arguments, "--skip-preview", "--json"], variables, events)
+            variables = {**(variables or {}), **failures.variables, "PULUMI_ENABLE_STREAMING_JSON_PREVIEW": "true"}
+            options = ["--json"] if arguments[0] == "preview" else ["--skip-preview", "--json"]
+            code = home.run_in_terminal([*arguments, *options], variables, events)
         if code not in (ExitCode.OK, ExitCode.INTERRUPTED):
             raise failure_of(failures.read(), complaints, again)
     for complaint in complaints if code == ExitCode.OK else ():
@@ -88,7 +100,7 @@ def _warn(text: str) -> None:
 
 def directions(stack: Stack) -> str:
     """The last lines of `up`: the address without its password, and the next commands."""
-    connection = stack.connection()
+    connection = fastest_connection(stack.connection(), stack.access().inventory)
     rows = {
         "address": url_of(connection, "host").replace(f":{quote(connection['password'], safe='')}@", ":***@"),
         **({"live page": page_directions()} if stack.access().inventory.declared.monitoring is not None else {}),
@@ -139,7 +151,9 @@ def describe(event: Event) -> str | None:
     for moment in event.keys() & {BEGINS, DONE}:
         step = event[moment]["metadata"]
         kind, name = _resource(step["urn"])
-        if (template := STEPS.get((kind, step["op"], moment))) and not _is_carrier(step):
+        planned = PLANNED_STEPS.get((kind, step["op"])) if moment == BEGINS else None
+        template = planned if event[moment].get("planning") else STEPS.get((kind, step["op"], moment))
+        if template and not _is_carrier(step):
             return template.format(name=name)
     return None
 

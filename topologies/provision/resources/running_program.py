@@ -1,11 +1,14 @@
 """Access to the Pulumi stack and configuration of the running program."""
 
+import json
+import os
 from pathlib import Path
 
 import pulumi
 
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.spec_project import PREVIEW_VARIABLE
 
 
 def running_home() -> PulumiStack:
@@ -14,8 +17,7 @@ def running_home() -> PulumiStack:
 
 
 def running_settings(namespace: str) -> dict[str, str]:
-    """The configuration values under `namespace:`, without that prefix."""
+    """The configuration values under `namespace:`, without that prefix. A dry run may change them without storing them."""
     prefix = f"{namespace}:"
-    return {
-        key.removeprefix(prefix): value for key, value in pulumi.runtime.config.CONFIG.get().items() if key.startswith(prefix)
-    }
+    config = {**pulumi.runtime.config.CONFIG.get(), **json.loads(os.environ.get(PREVIEW_VARIABLE) or "{}")}
+    return {key.removeprefix(prefix): value for key, value in config.items() if key.startswith(prefix) and value is not None}

@@ -1,0 +1,52 @@
+"""A refusal of `up` is one message with its own exit code, wherever in the update it is raised."""
+
+import pytest
+
+from tests.live.harness import deployed_stack, module_stack
+from tests.live.ledger import fill
+from topologies.errors import ExitCode
+
+NOISE = ("unhandled", "tries again", "update failed", "Traceback", "RuntimeError", "[redis-topologies]", "stops here", "error:")
+
+pytestmark = pytest.mark.release
+stack = module_stack(deployed_stack, "refusal", {"topology": "standalone", "persistence": {"policy": "none"}})
+
+
+@pytest.mark.parametrize(
+    ("setting", "code", "reason"),
+    [
+        pytest.param("tls=required", ExitCode.INVALID, "use tls: preferred first", id="program"),
+        pytest.param("limits.processes=999", ExitCode.MISSED, "Nothing was replaced", id="provider"),
+    ],
+)
+def test_a_refusal_is_told_once_without_pulumi_s_remarks(stack, access, setting, code, reason):
+    fill(access, "kept", 10)
+    try:
+        refused = stack.script("up", "--set", setting).failed(code)
+        print(refused.text)
+        assert refused.text.count(reason) == 1 and reason in refused.errors, refused.told()
+        assert not [words for words in NOISE if words in refused.text], refused.told()
+        assert f"--unset {setting.partition('=')[0]}`" in refused.errors
+        assert reason in stack.script("up", "--diff").failed(code).errors
+    finally:
+        stack.configure()
+
+
+def test_an_option_that_nobody_knows_is_a_usage_error(stack):
+    refused = stack.script("up", "--fast").failed(ExitCode.USAGE)
+    assert refused.text.strip().endswith("unknown flag: --fast") and len(refused.text.strip().splitlines()) == 1, refused.told()
+
+
+def test_a_dry_run_makes_the_checks_and_stores_nothing(stack):
+    stack.script("up").ok()
+    before = stack.stack_file.read_text(), stack.outputs(), {container.id for container in stack.containers()}
+    stack.script("up", "--dry-run", "--set", "tls=required").failed(ExitCode.INVALID).says("use tls: preferred first")
+    print(stack.script("up", "--dry-run", "--set", "limits.processes=999").ok().says("would replace node-1").text)
+    assert (stack.stack_file.read_text(), stack.outputs(), {container.id for container in stack.containers()}) == before
+
+
+def test_the_consent_to_lose_data_lasts_for_one_update(stack, access):
+    fill(access, "given-up", 10)
+    stack.script("up", "--set", "limits.processes=998", "--accept-loss").ok().says("replacing node-1")
+    fill(access, "kept", 10)
+    stack.script("up", "--set", "limits.processes=997").failed(ExitCode.MISSED).says(f"up --stack {stack.name} --accept-loss`")
