@@ -368,6 +368,7 @@ def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
         rebalance=any(count not in (None, _shards(news)) for count in (standing.get("shards"), _shards(olds))),
         accept_loss=bool(_with_consent(news["inventory"])["spec"].get("change", {}).get("accept_loss")),
         is_other_trust=_trusted_by_sentinels(olds) not in ("", news["inventory"].get("ca", "")),
+        was_up=bool(olds),
     )
 
 

@@ -3,7 +3,7 @@
 Every round decides anew, so an interrupted run is simply run again. Roles that the servers have taken over themselves are kept.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
 from topologies import real_time as time
@@ -43,6 +43,13 @@ ABSENCE_SECONDS = 5.0
 """While hosts are down, a wait that lasts longer than this is assumed to depend on them."""
 QUIET_SECONDS = 1.0
 """A wait is reported when it lasts longer than this."""
+
+Check = Callable[[Observation, Inventory], None]
+"""Sees every observation before it is acted on, and raises to stop the convergence."""
+
+
+def accept_any(_observation: Observation, _inventory: Inventory) -> None:
+    """The `Check` that stops nothing."""
 
 
 @dataclass(frozen=True)
@@ -93,6 +100,7 @@ def converge(
     seconds: float | None = None,
     gone: Addresses = frozenset(),
     is_other_trust: bool = False,
+    check: Check = accept_any,
 ) -> ConvergeResult:
     """Form, repair and complete a stack; `report` gets one line for each change and each longer wait.
 
@@ -104,7 +112,7 @@ def converge(
         switch_encryption(access, fleet, report, is_other_trust)
         complete = restore_logins_and_addresses(access, fleet, report)
         step_down_if_replaced(fleet, access, report)
-        changes, observation = reach_shape(fleet, access, report, seconds, gone)
+        changes, observation = reach_shape(fleet, access, report, seconds, gone, check=check)
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)
         observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation, report)
@@ -155,6 +163,7 @@ def reach_shape(
     seconds: float | None = None,
     gone: Addresses = frozenset(),
     away: Collection[str] = (),
+    check: Check = accept_any,
 ) -> tuple[list[str], Observation]:
     """Act until roles and views are as declared; returns what was changed, and the last observation.
 
@@ -175,6 +184,7 @@ def reach_shape(
     while True:
         observation = look(fleet, inventory)
         refuse_strangers(observation)
+        check(observation, inventory)
         align_replicas(access, observation, report)
         step = decide(observation, inventory, overdue, gone)
         if step.is_done or (away and memory.only_waits(step, time.monotonic()) and not is_copying(observation)):
