@@ -25,14 +25,18 @@ def silent_hosts(observation: Observation, inventory: Inventory) -> tuple[PlainP
     )
 
 
+def voting_primaries(observation: Observation) -> tuple[str, ...]:
+    """The primaries that answer, without those of a cluster that own no slot: they have no vote in a failover."""
+    return tuple(node.name for node in observation.nodes if node.is_primary and (node.cluster is None or node.cluster.slots))
+
+
 def majority_warnings(observation: Observation, inventory: Inventory) -> Iterator[str]:
     """A host whose loss would stop all failovers. Primaries gather on the hosts that have never failed."""
     if len(inventory.docker_hosts) == 1 or inventory.topology not in ("sentinel", "cluster"):
         return
-    primaries = [inventory.node(node.name) for node in observation.nodes if node.is_primary]
-    if len(primaries) < len(inventory.shards):
+    if sum(node.is_primary for node in observation.nodes) < len(inventory.shards):
         return  # a failover is due, and who votes is not known
-    voters = inventory.sentinels or primaries
+    voters = inventory.sentinels or [inventory.node(name) for name in voting_primaries(observation)]
     for host, count in Counter(node.docker_host for node in voters).items():
         if not survives_loss(len(voters), count):
             remedy = (

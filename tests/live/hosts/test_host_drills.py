@@ -56,7 +56,7 @@ def test_copies_of_a_shard_that_were_moved_to_one_host_are_found_and_separated(s
         for replica, primary in ((moved, here.primary), (here.replicas[0], there.primary)):
             fleet.links[replica].ask("CLUSTER", "REPLICATE", str(fleet.links[primary or ""].ask("CLUSTER", "MYID")))
     stack.wait_healthy(access, 60)
-    stack.script("status").ok().says(f"copies of shard {here.number}, share host {host_of[moved]}")
+    stack.script("status").failed(ExitCode.MISSED).says(f"copies of shard {here.number}, share host {host_of[moved]}")
     stack.script("verify").failed(ExitCode.MISSED).says(f"copies of shard {here.number} share a host")
     hosts = sorted({host_of[shard.primary or ""] for shard in shards})
     seed = next(seed for seed in range(100) if random.Random(seed).choice(hosts) == host_of[moved])  # noqa: S311

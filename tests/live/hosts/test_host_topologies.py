@@ -57,6 +57,7 @@ def test_a_cluster_grows_moves_slots_shrinks_and_gets_other_containers_under_loa
         change(stack, {**SPEC, "shards": 5}, "grow")
         stack.script("reshard", "--weights", "1=0").ok()
         change(stack, {**SPEC, "shards": 3, "limits": {"files": 12000}}, "shrink")
+        stack.script("hosts", "spread").ok()  # every primary has handed over
         stack.script("status").ok().says("ok: 3 shards serve all 16384 slots")
 
 

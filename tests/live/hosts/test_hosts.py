@@ -74,7 +74,7 @@ def test_the_loss_of_a_host_costs_a_failover_and_the_others_can_be_changed(stack
 
 
 def test_primaries_that_have_gathered_on_a_host_are_told_and_spread_again(stack: Stack) -> None:
-    stack.script("status").ok().says("has 2 of 3 primaries, so its loss would stop all failovers")
+    stack.script("status").failed(ExitCode.MISSED).says("has 2 of 3 primaries, so its loss would stop all failovers")
     stack.script("hosts", "spread").ok().says("the primaries are spread evenly, after 1 switchover")
     assert "its loss would stop" not in stack.script("status").ok().text
 

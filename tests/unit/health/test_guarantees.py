@@ -1,0 +1,64 @@
+"""States in which every node works, but a promised fault would not be survived."""
+
+import pytest
+
+from tests.unit.cluster_views import formed as simulated
+from tests.unit.cluster_views import refresh
+from tests.unit.observations import formed, grouped, inventory_of, observed
+from topologies.health.guarantees import failover_problems, host_loss_problems, lacks_voters
+
+HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
+ON_HOSTS = inventory_of("cluster", tls="required", hosts=HOSTS)
+
+
+def own_primaries(inventory):
+    return {node.name: f"node-{node.shard}-1" for node in inventory.data_nodes}
+
+
+def test_a_shard_without_slots_leaves_too_few_primaries_to_vote():
+    cluster = simulated()
+    assert list(failover_problems(cluster.observe(), cluster.inventory)) == []
+    cluster.members["node-2-1"].slots, cluster.members["node-3-1"].slots = ((5461, 16383),), ()
+    refresh(cluster)
+    (problem,) = failover_problems(cluster.observe(), cluster.inventory)
+    assert (problem.kind, problem.nodes) == ("too_few_voters", ("node-1-1", "node-2-1"))
+    assert problem.remedy == "redis-topologies reshard --stack {stack}"
+
+
+def test_a_silent_primary_is_left_to_other_problems():
+    cluster = simulated()
+    cluster.members["node-3-1"].up = False
+    assert list(failover_problems(cluster.observe(), cluster.inventory)) == []
+
+
+def test_a_cluster_without_replicas_promises_no_failover():
+    assert [lacks_voters(inventory_of("cluster"), owners) for owners in (1, 2, 3)] == [True, True, False]
+    assert not lacks_voters(inventory_of("cluster", replicas=0), 2)
+
+
+@pytest.mark.parametrize(("needed", "ending"), [(0, None), (1, "its successor would refuse writes"), (2, "it refuses writes")])
+def test_a_replica_that_has_moved_away_is_missed_where_writes_need_it(needed, ending):
+    inventory = inventory_of("cluster", replicas=2, replication={"min_replicas_to_write": needed})
+    assert list(failover_problems(observed(inventory, formed(inventory)), inventory)) == []
+    moved = grouped(inventory, own_primaries(inventory) | {"node-1-3": "node-2-1"})
+    problems = list(failover_problems(observed(inventory, moved), inventory))
+    assert [(problem.nodes, problem.text.rpartition("so ")[2]) for problem in problems] == [(("node-1-1",), ending)] * bool(
+        ending
+    )
+
+
+def test_a_host_with_most_primaries_is_a_problem():
+    assert list(host_loss_problems(observed(ON_HOSTS, formed(ON_HOSTS)), ON_HOSTS)) == []
+    host = ON_HOSTS.node("node-1-1").docker_host
+    promoted = next(node for node in ON_HOSTS.data_nodes if node.docker_host == host and node.shard != 1)
+    (problem,) = host_loss_problems(observed(ON_HOSTS, formed(ON_HOSTS, {promoted.shard: promoted.name})), ON_HOSTS)
+    assert problem.text == f"host {host} has 2 of 3 primaries, so its loss would stop all failovers"
+    assert problem.remedy == "redis-topologies hosts spread --stack {stack}"
+
+
+def test_a_shard_with_all_copies_on_one_host_is_a_problem():
+    host = ON_HOSTS.node("node-1-1").docker_host
+    moved = next(node for node in ON_HOSTS.data_nodes if node.docker_host == host and node.shard != 1)
+    exchanged = own_primaries(ON_HOSTS) | {moved.name: "node-1-1", "node-1-2": f"node-{moved.shard}-1"}
+    first, *_ = host_loss_problems(observed(ON_HOSTS, grouped(ON_HOSTS, exchanged)), ON_HOSTS)
+    assert first.text.endswith(f"copies of shard 1, share host {host}")
