@@ -1,0 +1,89 @@
+"""Which shards have lost every copy, and what `status` advises then."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.cluster_views import formed, refresh
+from tests.unit.observations import blank, inventory_of, observed, replica
+from topologies.backup.docker_objects import home_volume
+from topologies.health import lost_shards as module
+from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_shards, with_lost_shards
+from topologies.health.verdict import verdict
+from topologies.next_steps import advice_in
+
+SHARD_2 = ("node-2-1", "node-2-2")
+
+
+def numbers(cluster, gone=()):
+    return [shard.number for shard in lost_shards(cluster.observe(), cluster.inventory, gone)]
+
+
+def without(*names):
+    cluster = formed()
+    for name in names:
+        cluster.members[name].up = False
+    return cluster
+
+
+def test_silent_nodes_are_lost_only_with_their_volumes():
+    assert numbers(without(*SHARD_2)) == []
+    assert numbers(without(*SHARD_2), gone=["node-2-1"]) == []
+    assert numbers(without(*SHARD_2), gone=SHARD_2) == [2]
+
+
+def test_a_shard_is_lost_when_its_last_node_comes_back_blank():
+    cluster = formed()
+    cluster.wipe("node-2-1")
+    assert numbers(cluster) == []
+    cluster.wipe("node-2-2")
+    assert numbers(cluster) == [2]
+    for name in cluster.members:
+        cluster.wipe(name)
+    assert numbers(cluster) == [1, 2, 3]
+
+
+@pytest.mark.parametrize("other_slots", [((5461, 16383),), ((5461, 16000),)], ids=["served", "unassigned"])
+def test_an_emptied_shard_has_lost_nothing(other_slots):
+    cluster = formed()
+    cluster.members["node-2-1"].slots, cluster.members["node-3-1"].slots = other_slots, ()
+    cluster.members["node-3-2"].primary_id = None
+    refresh(cluster)
+    assert numbers(cluster) == []
+
+
+def test_without_shards_one_copy_of_any_age_is_enough():
+    inventory = inventory_of("replication", replicas=1)
+    all_blank = {node.name: blank(node.name) for node in inventory.data_nodes}
+    assert len(lost_shards(observed(inventory, all_blank), inventory)) == 1
+    stale = all_blank | {"node-2": replica("node-2", inventory.node("node-1").address, keys=5, up=False)}
+    assert lost_shards(observed(inventory, stale), inventory) == ()
+
+
+@pytest.mark.parametrize(
+    ("has_backups", "commands"),
+    [
+        (True, ["restore --stack shop --rebuild --shard 2", "up --stack shop --accept-loss"]),
+        (False, ["up --stack shop --accept-loss"]),
+    ],
+)
+def test_the_only_advice_is_to_restore_or_to_give_the_data_up(monkeypatch, has_backups, commands):
+    cluster = without(*SHARD_2)
+    monkeypatch.setattr(module, "nodes_without_volume", lambda *_: set(SHARD_2))
+    monkeypatch.setattr(module, "may_have_backups", lambda _: has_backups)
+    judged = with_lost_shards(verdict(cluster.observe(), cluster.inventory), cluster.observe(), cluster.inventory)
+    assert judged.line.startswith("down: no copy of the data of shard 2 is left")
+    advice = advice_in(problem.remedy.format(stack="shop") for problem in judged.problems)
+    assert [step.command.removeprefix("redis-topologies ") for step in advice] == commands
+
+
+@pytest.mark.parametrize(("closed", "option"), [(SHARD_2, " --shard 2"), (("node-1-1", *SHARD_2, "node-3-2"), "")])
+def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(closed, option):
+    cluster = formed()
+    seen = cluster.observe()
+    seen = replace(seen, nodes=tuple(replace(node, closed_for="b") if node.name in closed else node for node in seen.nodes))
+    assert continued_restore(seen, cluster.inventory) == f"redis-topologies restore --stack {{stack}}{option}"
+
+
+def test_backups_are_looked_for_where_they_leave_their_password():
+    assert BACKUP_HOME.format(stack="shop") == home_volume("shop")
