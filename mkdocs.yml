@@ -40,6 +40,7 @@ nav:
       - TLS: guide/tls.md
       - Several hosts: guide/hosts.md
       - A second site: guide/standby.md
+      - Two people and CI: guide/team.md
       - Your own Pulumi program: guide/integrate.md
   - Use it:
       - Connect an application: guide/connecting.md
@@ -53,7 +54,7 @@ nav:
       - Which commands run together: guide/locks.md
       - Monitoring: guide/monitoring.md
       - Notifications: guide/notifications.md
-      - Change the topology: guide/change.md
+      - Change a running stack: guide/change.md
       - Change parameters: guide/parameters.md
       - Upgrade: guide/upgrade.md
       - Your own passwords: guide/passwords.md

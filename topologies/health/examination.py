@@ -11,6 +11,8 @@ from topologies.health.container_comparison import SET_BACK
 from topologies.health.container_drift import container_drift
 from topologies.health.drift import Drift, settings_drift
 from topologies.health.endpoint_problems import endpoint_problems
+from topologies.health.guarantees import host_loss_problems
+from topologies.health.lost_shards import with_lost_shards
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import PlainProblem, Problem
 from topologies.health.problems import find_problems
@@ -25,6 +27,15 @@ SERVER_DRIFT, CONTAINER_DRIFT, PUBLISHED_URL = "server_drift", "container_drift"
 
 def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
     """Judge a stack, including drift. Containers that cannot be inspected cause only a warning."""
+    judged = _with_drift(fleet, access, observation)
+    if judged.problems:
+        return with_lost_shards(judged, observation, access.inventory)
+    exposed = tuple(host_loss_problems(observation, access.inventory))  # primaries are spread only while all nodes work
+    texts = tuple(problem.text for problem in exposed)
+    return replace(judged, problems=exposed, warnings=tuple(text for text in judged.warnings if not text.startswith(texts)))
+
+
+def _with_drift(fleet: Fleet, access: Access, observation: Observation) -> StackVerdict:
     inventory = access.inventory
     judged = with_causes(verdict(observation, inventory), observation, inventory)
     if not observation.answering:

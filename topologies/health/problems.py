@@ -10,6 +10,7 @@ from topologies.byte_sizes import MIB
 from topologies.health.certificates import certificate_problems
 from topologies.health.cluster_problems import cluster_problems
 from topologies.health.functions import library_differences
+from topologies.health.guarantees import failover_problems
 from topologies.health.hosts import silent_hosts
 from topologies.health.observation import NodeState, Observation, closed_reason
 from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
@@ -36,6 +37,7 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
         )
         found.append(PlainProblem("closed", closed, closed_reason(observation), StackState.DOWN, remedy))
     found += shape_problems(observation, inventory)
+    found += failover_problems(observation, inventory)
     found += (
         _full_memory(node.name, max(node.info.used_memory_bytes, node.info.maxmemory_bytes))
         for node in observation.nodes
