@@ -14,8 +14,10 @@ from types import MappingProxyType
 
 from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
+from topologies.health.cluster_problems import can_elect
 from topologies.health.observation import NodeState, Observation, look
 from topologies.health.shards import live_shard_of, live_shards
+from topologies.health.slots import cluster_slots
 from topologies.health.stored_copies import StaleCopy, stale_copies
 from topologies.progress import Report
 from topologies.servers.elections import election_seconds, has_recent_election
@@ -221,11 +223,7 @@ def _promote_in_cluster(fleet: Fleet, inventory: Inventory, switch: Switch) -> N
     """CLUSTER FAILOVER on the replica; with a dead primary FORCE while a majority can vote, else TAKEOVER."""
     command: tuple[str, ...] = ("CLUSTER", "FAILOVER")
     if switch.takeover:
-        observation = look(fleet, inventory)
-        voters = sum(
-            1 for node in inventory.data_nodes if observation.of(node.name).reachable and observation.of(node.name).is_primary
-        )
-        command = (*command, "FORCE" if voters > len(inventory.shards) // 2 else "TAKEOVER")
+        command = (*command, "FORCE" if can_elect(cluster_slots(look(fleet, inventory), inventory)) else "TAKEOVER")
     _send(fleet, switch.to, *command)
     timeout = inventory.cluster.node_timeout_ms / 1000 if inventory.cluster else 5
     # The server gives a manual failover 5 s; a vote that failed is tried again after 2 * node timeout.

@@ -100,8 +100,8 @@ class SimulatedCluster:
             case ["FORGET", node_id]:
                 assert member.primary_id != node_id, f"{name} cannot forget its primary"
                 del member.known[node_id]
-            case ["FAILOVER", "FORCE"]:
-                self._promote(name)
+            case ["FAILOVER", "FORCE" | "TAKEOVER" as how]:
+                self._promote(name, needs_votes=how == "FORCE")
             case _:
                 raise AssertionError(f"unexpected command {words}")
 
@@ -113,12 +113,12 @@ class SimulatedCluster:
         if met.node_id not in member.known:
             member.known[met.node_id] = replace(self.line(other), slots=())  # a handshake carries no slots
 
-    def _promote(self, name: str) -> None:
+    def _promote(self, name: str, needs_votes: bool) -> None:
         member = self.members[name]
         assert member.primary_id is not None, f"{name} is no replica"
         old = member.known[member.primary_id]
         voters = [m for m in self.members.values() if m.up and m.slots]
-        if len(voters) * 2 <= len(voters) + 1:
+        if needs_votes and len(voters) * 2 <= len(voters) + 1:
             return  # not more than half of the primaries vote
         member.slots, member.primary_id = old.slots, None
         for other in self.members.values():

@@ -18,8 +18,9 @@ from ipaddress import IPv4Address, IPv4Network
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed, NotOurs
-from topologies.health.cluster_problems import line_problem, view_differences
+from topologies.health.cluster_problems import can_elect, line_problem, view_differences
 from topologies.health.observation import NodeState, Observation
+from topologies.health.parameters import WITHHOLDING, expected_parameters
 from topologies.health.slots import ClusterSlots, cluster_slots
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, normalise, slot_total, uncovered
 from topologies.spec.fields.tls import SECONDS_PER_LINK
@@ -120,7 +121,7 @@ def decide_cluster(observation: Observation, inventory: Inventory, overdue: Over
             return decision(waits=waits)
         actions = tuple(_assign(members))
         if actions:
-            return decision(actions)
+            return decision((*actions, *_allow_copies(members)))
     _refuse_other_clusters(members)
     if members.silent and len(members.groups) > 1:
         return decision(waits=waits)  # join the parts only once every node has reported its membership
@@ -129,7 +130,14 @@ def decide_cluster(observation: Observation, inventory: Inventory, overdue: Over
         return decision(waits=[*waits, *leaving])
     forgotten, former_waits = _forget_former_nodes(members, overdue)
     waits += former_waits
-    actions = (*_node_timeouts(members, overdue), *forgotten, *_introduce(members), *_spread_names(members), *_replicate(members))
+    actions = (
+        *_node_timeouts(members, overdue),
+        *forgotten,
+        *_allow_copies(members),
+        *_introduce(members),
+        *_spread_names(members),
+        *_replicate(members),
+    )
     if not actions and not members.silent and not former_waits and not any(v.handshakes for v in members.views.values()):
         _refuse_lost_slots(members)
     waits += _unsettled(members, overdue)
@@ -286,18 +294,19 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
         if followers:
             key = f"failover of {node_id}"
             if key in overdue and not members.silent:
+                stack = members.inventory.stack
                 raise CheckFailed(
-                    f"{', '.join(followers)} of stack {members.inventory.stack} still follow {label}, which is gone with its "
-                    f"volume, and did not take over its slots ({format_slots(orphaned)}): more than half of the primaries must "
-                    "agree. Nothing was given up; bring the other primaries back, or as a last resort send CLUSTER FAILOVER "
-                    f"TAKEOVER to {followers[0]}, which may lose its latest writes"
+                    f"{', '.join(followers)} of stack {stack} still follow {label}, which is gone with its volume, and were not "
+                    f"elected for its slots ({format_slots(orphaned)}). Nothing was given up; "
+                    f"`redis-topologies repair --stack {stack}` promotes the most advanced one"
                 )
             seconds = _failover_seconds(members.inventory)
             waits.append(Wait(key, f"{', '.join(followers)} to take over from {label}", 2 * seconds))
             if not members.silent and all(_is_replaced(members, line) for line in lines):
                 best = choose_successor([members.states[name] for name in followers], members.inventory).name
-                # A primary without slots gets no failover election, and has no data to lose.
-                command = ("CLUSTER", "FAILOVER", "FORCE" if any(line.slots for line in lines) else "TAKEOVER")
+                # Every node answers, so no other replica can have been elected unseen. A primary without slots gets no election.
+                is_elected = any(line.slots for line in lines) and can_elect(members.slots)
+                command = ("CLUSTER", "FAILOVER", "FORCE" if is_elected else "TAKEOVER")
                 actions.append(Action(best, (command,), f"{best} takes over from {label}, whose volume is gone", seconds))
         elif not orphaned and not members.silent:
             listing = [name for name, view in members.views.items() if view.knows(node_id)]
@@ -305,6 +314,17 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
             for name in listing:
                 actions.append(Action(name, (("CLUSTER", "FORGET", node_id),), text if name == listing[0] else None))
     return actions, waits
+
+
+def _allow_copies(members: _Members) -> Iterator[Action]:
+    """Let blank nodes serve full syncs, once no replica of a predecessor can be left that would copy their empty data set."""
+    if members.silent or any(view.me.primary_id in members.former_nodes for view in members.views.values()):
+        return
+    for name, state in members.states.items():
+        if state.withholds_copies:
+            declared = expected_parameters(members.inventory)
+            words = (word for parameter in WITHHOLDING if parameter in declared for word in (parameter, declared[parameter]))
+            yield Action(name, (("CONFIG", "SET", *words),), None)
 
 
 def _is_replaced(members: _Members, line: ClusterNode) -> bool:

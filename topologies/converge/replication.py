@@ -199,6 +199,11 @@ def _copy_and_allow_promotion(node: NodeState, primary: NodeState, overdue: Over
     """Wait until a replica has synced and become promotable. Sentinels read its priority only every 10 s."""
     if node.replication and not node.replication.link_up:
         return decision(waits=[Wait("links", f"{node.name} to copy the data of {primary.name}")])
+    if node.unconfirmed and node.info:  # topologies/node/newer_copy.sh
+        patience = None if node.info.persistence.rewrite_in_progress else SETTLED_SECONDS
+        returning = Wait(f"{node.name} returns", f"{node.name} to take its role back from {primary.name}", patience)
+        if returning.key not in overdue:
+            return decision(waits=[returning])
     if not node.unpromotable or primary.unconfirmed:
         return decision()
     wait = Wait(f"{node.name} promotable", f"{node.name} to allow its promotion", PROMOTABLE_SECONDS)

@@ -18,9 +18,10 @@ def choose_successor(candidates: Sequence[NodeState], inventory: Inventory) -> N
     if not best.is_stale or is_only_copy or inventory.declared.change.accept_loss or not any(node.keys for node in candidates):
         return best
     copies = ", ".join(f"{node.name} ({node.keys:,} keys)" for node in candidates)
+    stack = inventory.stack
     raise CheckFailed(
-        f"stack {inventory.stack} lacks a primary, and nobody was promoted: {copies} may be outdated, because none has been in "
-        f"sync since its start. Bring back the primary's volume, or see their ages with `redis-topologies status --stack "
-        f"{inventory.stack}` and promote one: `redis-topologies switchover --stack {inventory.stack} --accept-loss --to "
-        f"{best.name}`. With change.accept_loss, `up` promotes {best.name}"
+        f"stack {stack} lacks a primary, and nobody was promoted: {copies} may be outdated, because none has been in sync since "
+        f"its start. Bring back the primary's volume, or see their ages with `redis-topologies status --stack {stack}`. "
+        f"The writes that {best.name} lacks are lost if you promote it with "
+        f"`redis-topologies switchover --stack {stack} --accept-loss --to {best.name}`"
     )

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from topologies.health.observation import Observation
+from topologies.health.observation import NodeState, Observation
 from topologies.health.problem_types import (
     UP,
     ClusterProblem,
@@ -142,18 +142,33 @@ class _Diagnosis:
 
     def _slots_without_primary(self) -> Iterator[SlotsWithoutPrimary]:
         gone = self._gone_primaries
-        serving = len(set(self._slots.owners.values())) if gone else 0
         for node_id, (name, slots) in sorted(gone.items(), key=lambda item: item[1][0] or f"the former {item[0]}"):
-            replicas = [
-                (replica, state.offset if (state := self._slots.observation.of(replica).replication) else 0)
-                for replica, view in self._views.items()
-                if view.me.primary_id == node_id
-            ]
-            if replicas or name:  # else its volume is gone and so is the last copy: see _unassigned_slots
-                label, majority = name or _former(node_id), serving * 2 > serving + len(gone)
-                yield SlotsWithoutPrimary(
-                    label, tuple(sorted(slots)), tuple(sorted(replicas, key=lambda r: (-r[1], r[0]))), majority
-                )
+            followers = [self._slots.observation.of(one) for one, view in self._views.items() if view.me.primary_id == node_id]
+            followers.sort(key=lambda node: (node.is_stale, -_offset(node), node.name))
+            if not followers and not name:  # no copy answers: see _unassigned_slots
+                continue
+            # A silent replica may be ahead, or may have been elected where this machine cannot see it.
+            is_replaced = name is None and not self._has_silent_replica(node_id)
+            is_outdated = bool(followers) and followers[0].is_stale and any(node.keys for node in followers)
+            yield SlotsWithoutPrimary(
+                label=name or self._dialled_by(followers[0]) or _former(node_id),
+                slots=tuple(sorted(slots)),
+                replicas=tuple((node.name, _offset(node)) for node in followers),
+                majority=can_elect(self._slots),
+                is_replaced=is_replaced,
+                is_outdated=is_outdated,
+            )
+
+    def _dialled_by(self, replica: NodeState) -> str | None:
+        """The node at the address from which a replica tries to copy."""
+        entry = self._inventory.at(replica.replication.primary_address or "") if replica.replication else None
+        return entry.name if entry else None
+
+    def _has_silent_replica(self, primary_id: str) -> bool:
+        return any(
+            self._silent_node_at(lines) and any(line.primary_id == primary_id for line in lines)
+            for lines in self._slots.unanswered.values()
+        )
 
     def _foreign_nodes(self) -> Iterator[ForeignNode]:
         for node_id, lines in self._slots.unanswered.items():
@@ -263,6 +278,17 @@ def is_gone(lines: list[ClusterNode]) -> bool:
     return sum(line.is_failing or not line.connected for line in lines) * 2 > len(lines)
 
 
+def can_elect(slots: ClusterSlots) -> bool:
+    """Whether more than half of the primaries that own slots answer. Only these vote."""
+    voters = sum(1 for name in slots.primaries if slots.views[name].slots)
+    absent = sum(1 for lines in slots.unanswered.values() if any(line.slots for line in lines))
+    return voters > absent
+
+
+def _offset(node: NodeState) -> int:
+    return node.replication.offset if node.replication else 0
+
+
 def _former(node_id: str) -> str:
     return f"the former node {node_id[:8]}"
 
@@ -362,9 +388,9 @@ def _redundancy(slots: ClusterSlots) -> Iterator[Problem]:
         if link.link_up:
             followed.add(primary_id)
         else:
-            doing = "is copying from" if link.sync_in_progress else "has no connection to"
-            primary = slots.name_of(primary_id) or _former(primary_id)
-            yield PlainProblem("link", (name,), f"{name} {doing} its primary {primary}")
+            primary = slots.name_of(primary_id)
+            doing = "is copying from" if link.sync_in_progress and primary else "has no connection to"
+            yield PlainProblem("link", (name,), f"{name} {doing} its primary {primary or _former(primary_id)}")
     if not slots.inventory.replicas:
         return
     for name in slots.primaries:

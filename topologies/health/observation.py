@@ -10,6 +10,7 @@ from functools import cached_property
 
 from topologies import real_time as time
 from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
+from topologies.health.parameters import NEVER_SECONDS, SYNC_DELAY
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
 from topologies.servers.replies import (
@@ -114,7 +115,8 @@ class NodeState:
     refuses writes until sentinels or peers confirm it as primary (topologies/node/confirm.sh). `unpromotable`: its
     replica-priority is 0, normally because it has not synced yet. `libraries`: a cluster node's function libraries, each with a
     digest of its code. `closed_for`: the backup of an unfinished restore, which locks applications out. `forgets_at_stop`:
-    persistence is off. `certificate`: the one it serves; None without TLS.
+    persistence is off. `certificate`: the one it serves; None without TLS. `withholds_copies`: a cluster node that started
+    without slots begins no full sync (topologies/node/blank_member.sh).
     """
 
     name: str
@@ -129,6 +131,7 @@ class NodeState:
     sentinel: SentinelView | None = None
     libraries: Mapping[str, str] = field(default_factory=dict)
     certificate: ServedCertificate | None = None
+    withholds_copies: bool = False
 
     @property
     def reachable(self) -> bool:
@@ -297,12 +300,12 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
     if link.node.is_sentinel:
         service = inventory.sentinel.service if inventory.sentinel else ""
         return NodeState(link.node.name, sentinel=_ask_sentinel(link, service), certificate=link.certificate)
-    commands = [["CONFIG", "GET", IDENTITY_PARAMETER, "save", "masteruser"], ["INFO", *INFO_SECTIONS]]
+    commands = [["CONFIG", "GET", IDENTITY_PARAMETER, "save", "masteruser", MIN_REPLICAS], ["INFO", *INFO_SECTIONS]]
     if inventory.topology == "cluster":
-        commands[0] += [NODE_TIMEOUT, MIN_REPLICAS]
+        commands[0] += [NODE_TIMEOUT, SYNC_DELAY]
         commands += [["CLUSTER", "MYID"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]]
     if inventory.topology == "sentinel":
-        commands[0] += [MIN_REPLICAS, PRIORITY]
+        commands[0] += [PRIORITY]
     config, info, *cluster = link.ask_all(commands)
     parameters = pairs(_value(config))
     title = str(parameters.get(IDENTITY_PARAMETER, ""))
@@ -327,6 +330,7 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
         cluster=view,
         libraries=libraries,
         certificate=link.certificate,
+        withholds_copies=parameters.get(SYNC_DELAY) == NEVER_SECONDS,
     )
 
 

@@ -18,6 +18,10 @@ REQUEST_LIMITS = {"maxmemory-clients": "0", "client-query-buffer-limit": NO_LIMI
 """What limits a single request, with values that allow every size. A key that is copied as a whole is one request."""
 MEMORY_LIMITS = {"maxmemory": "0", **REQUEST_LIMITS}
 
+SYNC_DELAY, NEVER_SECONDS = "repl-diskless-sync-delay", "1000000"
+WITHHOLDING = (SYNC_DELAY, "repl-diskless-sync", "repl-diskless-sync-max-replicas")
+"""A blank cluster node delays every full sync with these parameters until it has a place (topologies/node/blank_member.sh)."""
+
 EVENTS = "notify-keyspace-events"
 ALL_EVENTS = "g$lshzxetd"
 
@@ -65,11 +69,15 @@ def live_values(link: Link, names: Iterable[str]) -> dict[str, str]:
 
 
 def differing(declared: Mapping[str, str], live: Mapping[str, str]) -> dict[str, str]:
-    """Declared parameters whose live value is another one; those that the server does not know are left out."""
+    """Declared parameters whose live value is another one.
+
+    Those that the server does not know are left out, and so are those with which a blank node withholds its empty data set.
+    """
+    spared = WITHHOLDING if live.get(SYNC_DELAY) == NEVER_SECONDS else ()
     return {
         name: value
         for name, value in declared.items()
-        if name in live and not (_same_events if name == EVENTS else same)(value, live[name])
+        if name in live and name not in spared and not (_same_events if name == EVENTS else same)(value, live[name])
     }
 
 

@@ -92,13 +92,19 @@ class UnreachableNode(_ClusterProblem):
 
 @dataclass(frozen=True)
 class SlotsWithoutPrimary(_ClusterProblem):
-    """Slots whose primary is gone while no replica (name, offset) took over; `majority` of the primaries is there."""
+    """Slots whose primary is gone while no replica (name, offset; the best first) took over.
+
+    `majority`: enough primaries are left to elect one. `is_replaced`: a blank node has taken its address, and all of its
+    replicas answer. `is_outdated`: none of them has been in sync since its start.
+    """
 
     kind = "leaderless"
     label: str
     slots: tuple[int, ...]
     replicas: tuple[tuple[str, int], ...]
     majority: bool
+    is_replaced: bool = False
+    is_outdated: bool = False
     state = StackState.DOWN
 
     @property
@@ -108,7 +114,14 @@ class SlotsWithoutPrimary(_ClusterProblem):
     @property
     def text(self) -> str:
         why = "" if self.majority else "; more than half of the primaries are gone, so that no replica is elected"
+        if self.is_replaced and self.replicas:
+            held = f"{self.replicas[0][0]} holds {'a copy that may lack the latest writes' if self.is_outdated else 'their keys'}"
+            return f"slots {shorten(self.slots)} are not served: their primary {self.label} came back empty; {held}"
         return f"slots {shorten(self.slots)} are not served: their primary {self.label} does not answer{why}"
+
+    @property
+    def remedy(self) -> str:  # type: ignore[override]
+        return f"{REPAIR} --accept-loss" if self.is_replaced and self.is_outdated else UP
 
 
 @dataclass(frozen=True)

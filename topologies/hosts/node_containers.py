@@ -27,7 +27,7 @@ DATA = "/data"
 END = "-- end --"
 TRIES = 3
 WAITS_FOR_A_PERSON = "; or create /data/start-anyway to give that data up"
-"""End of the log of a node that refuses to start because it would destroy data (topologies/node/role.sh)."""
+"""End of the log of a node that refuses to start because it would destroy data (topologies/node/newer_copy.sh)."""
 _FATAL = "FATAL CONFIG FILE ERROR"
 
 
@@ -202,9 +202,8 @@ class Containers:
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS
-            # In other topologies, a failover may still end the wait.
-            decides = self.inventory.topology == "replication" and state["Running"]
-            if failed or state["Status"] == "exited" or (decides and WAITS_FOR_A_PERSON in self._log(node, 1)):
+            waits = state["Status"] == "running" and WAITS_FOR_A_PERSON in self._log(node, 1)
+            if failed or waits or state["Status"] == "exited":
                 return f"{node.name} does not start: {self.last_words(node)}"
         return None
 

@@ -15,26 +15,16 @@ ALONE=alone         # in the title of a primary that nobody could confirm: a nod
 
 hold_line() { printf 'min-replicas-to-write %s\n' "$NOBODY_HAS"; }
 
-now_ms() {
-    read -r up _ < /proc/uptime # "12.34": seconds and their hundredths
-    printf '%s\n' $((${up%.*} * 1000 + 1${up#*.} * 10 - 1000))
-}
-
-alive() { kill -0 "$server" 2>/dev/null; }
-
 # says WORD VIEWS: counts the views that equal WORD.
 says() { printf '%s\n' "$2" | grep -cxF "$1"; }
-
-# how_many LINES: counts the lines that are not empty.
-how_many() { printf '%s\n' "$1" | grep -c .; }
 
 # sentinel_view SENTINEL AGE_MS: its view of this node, as one word; empty when it is silent.
 # seen: its last ping was answered, by the server that has run for AGE_MS; unseen: not yet; busy: a failover is under way;
 # else the address of the primary that it names instead.
 sentinel_view() {
-    age_ms=$2
+    local age_ms="$2" name value
     ask admin "$1" "$SENTINEL_PORT" SENTINEL MASTER "$SERVICE" | tr -d '\r' | {
-        ip='' flags='' unanswered_ms=1 answered_ms=$age_ms
+        local ip='' flags='' unanswered_ms=1 answered_ms=$age_ms
         while read -r name && read -r value; do
             case $name in
                 ip) ip=$value ;;
@@ -53,11 +43,12 @@ sentinel_view() {
     }
 }
 
-sentinel_views() { for sentinel in $SENTINELS; do sentinel_view "$sentinel" "$1" & done; wait; }
+sentinel_views() { local sentinel; for sentinel in $SENTINELS; do sentinel_view "$sentinel" "$1" & done; wait; }
 
 # decide_by_sentinels VIEWS WAITED_SECONDS: `follow ADDRESS` when a majority names another primary, `accept` writes, `accept alone`, or `wait`.
 # Sentinels that are silent, or name a node that is not primary any more, are waited for as long as a failover takes.
 decide_by_sentinels() {
+    local majority
     majority=$(majority_of "$1")
     if [ "$(says busy "$1")" -gt 0 ]; then
         echo wait # a failover that fails ends by its own timeout
@@ -76,6 +67,7 @@ decide_by_sentinels() {
 # When the peers contradict each other, or this node, a node was promoted while others were down. Which of two primaries has the newer data
 # cannot be known here, so it waits until all agree, or a person settles it. Silent peers are waited for as long as they may take to start.
 decide_by_peers() {
+    local primary mine
     primary=$(printf '%s\n' "$1" | sed -n 's/^primary://p' | head -n 1)
     mine=$(says mine "$1")
     if [ -n "$primary" ]; then
@@ -98,8 +90,7 @@ decide_by_peers() {
 member_view() {
     # shellcheck disable=SC2046 # one argument for each word
     set -- $(ask admin "$1" "$PORT" CLUSTER NODES | tr -d '\r' | grep "^$2 ")
-    flags=${3:-} slots=${9:-}
-    case ,$flags,$slots in
+    case ,${3:-},${9:-} in
         ,,) ;;
         *,fail,* | *,fail\?,* | *,) echo failed ;;
         *) echo seen ;;
@@ -109,6 +100,7 @@ member_view() {
 # Asks the replicas of this node, whatever their shard, because a cluster moves replicas by itself, and a few primaries, who would elect them.
 # Addresses that the stack does not have are former ones, and may belong to strangers now.
 member_views() {
+    local nodes id asked member
     nodes=$(me CLUSTER NODES | grep -v ',fail')
     id=$(printf '%s\n' "$nodes" | grep myself | cut -d ' ' -f 1)
     asked=$({ printf '%s\n' "$nodes" | grep " $id "; printf '%s\n' "$nodes" | grep ' master ' | head -n 3; } | cut -d ' ' -f 2 | cut -d : -f 1)
@@ -127,7 +119,9 @@ decide_by_members() {
     esac
 }
 
+# accept_writes WHY: `began_ms` is from `complete_start`.
 accept_writes() {
+    local declared
     declared=$(declared_value min-replicas-to-write)
     until [ "$(me CONFIG SET min-replicas-to-write "${declared:-0}")" = OK ]; do
         alive || return
@@ -138,28 +132,32 @@ accept_writes() {
 
 set_title() { me CONFIG SET proc-title-template "$(identity)${1:+ $1}" >/dev/null; }
 
-follow() {
+follow_successor() {
     [ "$(peer_view "$1")" != mine ] || return 1
     say "$1 took over meanwhile: following it"
     me REPLICAOF "$1" "$LINK_PORT" >/dev/null
 }
 
 # Sentinels see no priority in a server that calls itself primary, so they would promote a replaced one while its successor is down.
-# It refuses REPLICAOF while it loads its data, so they are locked out until then.
+# It refuses REPLICAOF while it loads its data, so they are locked out until then. A file tells a later run of this task to let them in.
 await_answer() {
-    began_ms=$(now_ms) replaced_by=''
+    local mark="$RUN/replaced-by" replaced_by
     until me PING | grep -qE 'PONG|MASTERDOWN'; do
         alive || return
         sleep 0.1
-        [ "$TOPOLOGY,$replaced_by" = sentinel, ] && me PING | grep -q LOADING && replaced_by=$(majority_of_sentinels) &&
-            [ -n "$replaced_by" ] && { me ACL SETUSER sentinel off; me CLIENT KILL USER sentinel; } >/dev/null
+        [ "$TOPOLOGY" = sentinel ] || continue
+        me PING | grep -q LOADING || continue
+        [ -s "$mark" ] || majority_of_sentinels > "$mark"
+        [ ! -s "$mark" ] || { me ACL SETUSER sentinel off; me CLIENT KILL USER sentinel; } >/dev/null
     done
-    [ -z "$replaced_by" ] || { follow "$replaced_by"; me ACL SETUSER sentinel on >/dev/null; }
+    read -r replaced_by 2>/dev/null < "$mark" || return 0
+    follow_successor "$replaced_by"
+    [ "$(me ACL SETUSER sentinel on)" = OK ] && rm "$mark"
 }
 
-# Runs beside the server until it is settled whether this node is still the primary. Sentinels that return late may still name another one.
+# Returns when it is settled whether this node is still the primary. Sentinels that return late may still name another one.
 confirm_primary() {
-    alone=''
+    local alone='' answering waited views decision still_primary
     answering=$(seconds)
     [ "$TOPOLOGY" != cluster ] || sleep "$NOTICED_SECONDS"
     while alive; do
@@ -171,18 +169,9 @@ confirm_primary() {
         fi
         waited=$(($(seconds) - answering))
         case $TOPOLOGY in
-            sentinel)
-                views=$(sentinel_views $(($(now_ms) - began_ms)))
-                decision=$(decide_by_sentinels "$views" "$waited")
-                ;;
-            cluster)
-                views=$(member_views)
-                decision=$(decide_by_members "$views" "$waited")
-                ;;
-            *)
-                views=$(peer_views)
-                decision=$(decide_by_peers "$views" "$waited")
-                ;;
+            sentinel) views=$(sentinel_views $(($(now_ms) - began_ms))); decision=$(decide_by_sentinels "$views" "$waited") ;;
+            cluster) views=$(member_views); decision=$(decide_by_members "$views" "$waited") ;;
+            *) views=$(peer_views); decision=$(decide_by_peers "$views" "$waited") ;;
         esac
         still_primary="still primary (the others say: $(printf '%s' "$views" | tr '\n' ' '))"
         case $alone,$decision in
@@ -192,10 +181,22 @@ confirm_primary() {
                 alone=yes
                 set_title "$ALONE"
                 accept_writes "$still_primary"
-                [ "$TOPOLOGY" = sentinel ] || return
+                [ "$TOPOLOGY" = sentinel ] || return 0
                 ;;
-            *,follow*) follow "${decision#follow }" && continue ;;
+            *,follow*) follow_successor "${decision#follow }" && continue ;;
         esac
         if [ "$waited" -lt 60 ]; then sleep 0.1; else sleep 0.5; fi
     done
+}
+
+# The task beside the server that lifts the guards of its start, and may be run again from the beginning.
+# Logins come first: a primary that accepts writes lets every application in.
+complete_start() {
+    local began_ms
+    began_ms=$(now_ms)
+    [ -z "$held" ] || await_answer || return
+    allow_password_login || return
+    [ -z "${stand_in:-}" ] || take_role_back || return
+    [ -z "$held" ] || confirm_primary || return
+    [ "$TOPOLOGY" != cluster ] || withhold_copies
 }

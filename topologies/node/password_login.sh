@@ -36,8 +36,8 @@ set_default_user() (
 # The server is asked again after the change, because it may have been closed in between.
 allow_password_login() {
     local is_set=''
-    has_password_login || { await_loaded_data & return; }
     await_loaded_data || return
+    has_password_login || return 0
     while alive; do
         case $(restore_state),$is_set in
             open,yes) return 0 ;;

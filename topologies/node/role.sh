@@ -18,6 +18,9 @@ was_primary() {
     fi
 }
 
+# A restore has stopped the other nodes, and has emptied the replicas.
+has_cluster_role() { [ -e "$DATA/restored" ] || was_primary || grep -qs myself,slave "$DATA/nodes.conf"; }
+
 # The address of the node that the others name as primary; empty when there is none, or when it is this node.
 primary_elsewhere() {
     if [ "$TOPOLOGY" = sentinel ]; then
@@ -49,10 +52,16 @@ peer_view() {
 
 peer_views() { local peer; for peer in $PEERS; do peer_view "$peer" & done; wait; }
 
+named_by_sentinels() {
+    local sentinel
+    for sentinel in $SENTINELS; do ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL get-master-addr-by-name "$SERVICE" | head -n 1 & done
+    wait
+}
+
 # The primary that more than half of the sentinels name, unless it is this node or follows it: two nodes that follow each other never sync.
 majority_of_sentinels() {
     local new
-    new=$(majority_of "$(for sentinel in $SENTINELS; do ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL get-master-addr-by-name "$SERVICE" | head -n 1; done)")
+    new=$(majority_of "$(named_by_sentinels)")
     [ "${new:-$ADDRESS}" = "$ADDRESS" ] || [ "$(peer_view "$new")" = mine ] || echo "$new"
 }
 
@@ -69,7 +78,8 @@ majority_of() {
 # In a cluster: true when a peer no longer counts this node as the owner of slots.
 slots_taken_over() {
     local id peer line
-    id=$(grep myself "$DATA/nodes.conf" | cut -d ' ' -f 1)
+    id=$(grep -s myself "$DATA/nodes.conf" | cut -d ' ' -f 1)
+    [ -n "$id" ] || return
     for peer in $PEERS; do
         line=$(ask admin "$peer" "$PORT" CLUSTER NODES | grep "^$id ") || continue
         [ -z "$(printf '%s\n' "$line" | cut -d ' ' -f 9-)" ] && return 0
@@ -79,58 +89,6 @@ slots_taken_over() {
 
 # The value of `appendonly` with which the server ran last; empty on a new volume.
 last_append_only() { sed -n 's/^appendonly //p' "$DATA/server.conf" 2>/dev/null | tail -n 1; }
-
-# True when this node wrote an append-only file whose manifest is gone. A server then starts empty, and writes over the parts that are left.
-# A running restore removes the manifest on purpose.
-has_lost_its_log() { [ "$(last_append_only)" = yes ] && [ ! -e "$DATA/appendonlydir/appendonly.aof.manifest" ] && [ ! -e "$DATA/fenced" ]; }
-
-# has_copy INFO: true when that node has keys in memory that came from a primary, and not only from its own files.
-has_copy() {
-    printf '%s\n' "$1" | grep -q '^db[0-9]' || return 1
-    case $(printf '%s\n' "$1" | field role),$(printf '%s\n' "$1" | field master_link_down_since_seconds) in slave,-1) return 1 ;; esac
-}
-
-# survivor_in_shard SECONDS: a node of this shard that has run for longer than that and still has its data.
-survivor_in_shard() {
-    for peer in $SHARD_PEERS; do
-        info=$(ask admin "$peer" "$PORT" INFO)
-        uptime=$(printf '%s\n' "$info" | field uptime_in_seconds)
-        [ "${uptime:-0}" -gt "$1" ] && { has_lost_its_log || has_copy "$info"; } && echo "$peer" && return 0
-    done
-    return 1
-}
-
-# why_not_start SECONDS: what a start would destroy after a wait of that time; false when it would destroy nothing.
-why_not_start() {
-    ran=$1
-    has_lost_its_log && ran=0 # the others have their logs, so they hold data however short they have run
-    survivor=$(survivor_in_shard "$ran") && echo "$survivor still holds data: promote it (redis-topologies switchover --accept-loss)" && return
-    has_lost_its_log && ls "$DATA"/appendonlydir/*.aof >/dev/null 2>&1 &&
-        echo "the manifest of the append-only file is gone, and a server would write over the rest: put it back, or restore a backup"
-}
-
-# Without an append-only file a primary comes back without its last writes, or empty, and its replicas would copy that.
-# So it waits for the failover. When all nodes were down, none can take over, and it starts after the time that a failover takes.
-wait_for_failover() {
-    say "was primary and has no append-only file: waiting for the failover before starting"
-    began=$(seconds)
-    while :; do
-        waited=$(($(seconds) - began))
-        if [ "$TOPOLOGY" = cluster ]; then
-            slots_taken_over && say "another node took over after $waited s" && return
-        else
-            new=$(primary_elsewhere)
-            [ -n "$new" ] && say "$new took over after $waited s" && return
-        fi
-        if [ "$waited" -ge "$FAILOVER_BOUND_SECONDS" ] || [ -z "$SHARD_PEERS" ]; then
-            reason=$(why_not_start "$waited") || break
-            [ -e "$DATA/start-anyway" ] && rm -f "$DATA/start-anyway" && break
-            [ $((waited % 10)) -eq 0 ] && say "no failover after $waited s, and $reason; or create $DATA/start-anyway to give that data up"
-        fi
-        sleep 0.5
-    done
-    say "nobody took over within $waited s and nobody holds newer data: starting from what is on disk"
-}
 
 # Convergence switches `appendonly` only in running servers. A server that starts with `yes` and has no append-only file is empty and
 # overwrites its snapshot; one that starts with `no` loads a snapshot that may be old. So a node starts with the value of its last run, which
@@ -187,6 +145,7 @@ server_conf_lines() {
     # Nothing is evicted before the data was compared with the backup. The limit returns in topologies/converge/closed_nodes.py.
     [ ! -e "$DATA/fenced" ] || printf 'aclfile %s/fenced.acl\nmaxmemory 0\n' "$DATA"
     promotion_bar || return
+    [ "$TOPOLOGY" != cluster ] || has_cluster_role || withholding_lines
     [ -z "$held" ] || hold_line
 }
 
@@ -199,24 +158,21 @@ write_server_conf() {
     replace "$DATA/server.conf" "$lines"
 }
 
-# True when this node may start with an older state than its replicas have. Without automatic failover (`never`), Docker leaves it down,
-# but `make up` starts it.
-may_be_behind() {
-    [ "$RESTART" = after-failover ] || has_lost_its_log || { [ "$RESTART" = never ] && [ "$(last_append_only)" != yes ]; }
-}
-
-# Sets `role` (a `replicaof` line, or nothing), `held` (confirm.sh) and `append_only`, and writes server.conf.
+# Sets `role` (a `replicaof` line, or nothing), `held` (confirm.sh), `stand_in` (newer_copy.sh) and `append_only`, and writes server.conf.
 settle_role() {
     local restored='' primary=''
-    role='' held=''
+    role='' held='' stand_in=''
     [ ! -e "$DATA/server.conf" ] || [ -r "$DATA/server.conf" ] || die "cannot read $DATA/server.conf, which holds this node's role"
     # A restore has stopped all others, so for one start there is nobody to ask and nobody to wait for.
     [ ! -e "$DATA/restored" ] || restored=yes
-    [ -z "$restored" ] && may_be_behind && was_primary && wait_for_failover
+    [ -n "$restored" ] || yield_to_newer_copy
     if [ "$TOPOLOGY" = cluster ]; then
         [ -n "$restored" ] || ! was_primary || held=yes
     elif [ ! -s "$DATA/server.conf" ]; then
         role="replicaof 127.0.0.1 1" # a blank primary would empty its replicas, so it waits until convergence gives it a role
+    elif [ -n "$stand_in" ]; then
+        role="replicaof $stand_in $LINK_PORT" held=yes
+        remember stand_in
     else
         role=$(kept_role) || die "cannot read the role from $DATA/server.conf"
         [ -n "$role$restored" ] || primary=$(primary_elsewhere)

@@ -124,16 +124,25 @@ def _why_held_back(problem: RepairableProblem, stack: str, accept_loss: bool) ->
     if accept_loss:
         return None
     if isinstance(problem, SlotsWithoutPrimary):
-        return (
-            f"{problem.text}. Bring it back (`redis-topologies up --stack {stack}`), and nothing is lost. "
-            "If it is gone for good, "
-            f"{CONSENT} promotes {problem.replicas[0][0]}; writes that only the old primary has are lost then"
-        )
+        return _why_not_promoted(problem, stack)
     if isinstance(problem, UnassignedSlots) and problem.lost_with:
         return (
             f"{problem.text}. Bring back its volume or restore a backup; {CONSENT} gives the slots, empty, to {problem.owner}, "
             "so that clients can write to them again"
         )
+    return None
+
+
+def _why_not_promoted(problem: SlotsWithoutPrimary, stack: str) -> str | None:
+    """Why a replica takes over only with consent; None when it holds the newest copy that exists."""
+    best, forced = problem.replicas[0][0], f"`redis-topologies repair --stack {stack} {CONSENT}`"
+    if not problem.is_replaced:
+        return (
+            f"{problem.text}. `redis-topologies up --stack {stack}` starts the missing nodes, and keeps the newest copy. If they "
+            f"are gone for good, the writes that only they have are lost, and {forced} promotes {best}"
+        )
+    if problem.is_outdated:
+        return f"{problem.text}. Unless the primary's volume comes back, those writes are lost, and {forced} promotes {best}"
     return None
 
 

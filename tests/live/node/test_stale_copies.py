@@ -54,7 +54,7 @@ def test_sentinels_do_not_promote_a_stale_replica(create) -> None:
     return_with_stale_replica(outages, "node-3", *outages.sentinels)
     await_election(outages, time.time())
     assert outages.primaries() == []
-    outages.stack.script("status").failed(10).says("not promoted: node-3", "--takeover", "last written at")
+    outages.stack.script("status").failed(10).says("not promoted: node-3", "--accept-loss", "last written at")
     outages.start(*outages.nodes)
     outages.settle()
     assert outages.unserved() == set()
@@ -75,7 +75,7 @@ def test_a_forced_promotion_tells_the_age_and_replay_brings_the_newer_copy_back(
     outages.start(*outages.nodes)
     outages.settle()
     assert len(outages.unserved()) == 1000
-    outages.stack.script("status").ok().says("node-1 kept", "node-2 kept", "replay")
+    outages.stack.script("status").failed(10).says("node-1/", "node-2/", "kept merge")
     newest = max(folder for folder in outages.copy_kept_files(tmp_path) if folder.parent.name == "node-1")
     outages.stack.script("replay", str(newest), "--replace").ok()
     assert outages.unserved() == set()
@@ -119,19 +119,6 @@ def test_a_cluster_promotes_a_stale_replica_only_for_a_person(create) -> None:
     outages.stack.script("switchover", "--takeover", "--to", stale).ok().says("last written at")
     converge(outages.access)
     assert stale in outages.primaries()
-
-
-def test_running_replicas_keep_what_a_restarted_primary_has_lost(create, tmp_path) -> None:
-    """redis issue 1297."""
-    outages = create("replication")
-    outages.settle()
-    outages.run("node-1", "truncate -s 0 /data/appendonlydir/*.incr.aof")
-    outages.kill("node-1")
-    outages.start("node-1")
-    outages.settle()
-    assert outages.unserved() == outages.confirmed
-    kept = b"".join(path.read_bytes() for folder in outages.copy_kept_files(tmp_path) for path in folder.glob("*/*"))
-    assert all(key.encode() in kept for key in outages.confirmed)
 
 
 def test_a_running_primary_that_is_demoted_keeps_its_snapshot(create, tmp_path) -> None:

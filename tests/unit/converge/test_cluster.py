@@ -309,16 +309,26 @@ def test_lost_slots_are_no_conclusion_while_a_node_is_missing() -> None:
     assert "nodes" in {wait.key for wait in decided.waits}
 
 
-def test_a_takeover_without_a_majority_is_left_to_the_user() -> None:
+def test_replicas_take_over_without_votes_when_most_primaries_came_back_empty() -> None:
     model = formed_model()
     model.wipe("node-1-1")
     model.wipe("node-2-1")
-    for _ in range(3):
-        decided = decide_cluster(model.observe(), CLUSTER)
-        model.apply(decided.actions)
-    overdue = frozenset(wait.key for wait in decided.waits if wait.patience_seconds)
-    with pytest.raises(CheckFailed, match="more than half of the primaries must agree"):
-        decide_cluster(model.observe(), CLUSTER, overdue)
+    run(model)
+    assert {name for name, member in model.members.items() if member.slots} == {"node-1-2", "node-2-2", "node-3-1"}
+
+
+@pytest.mark.parametrize(
+    ("lost", "away", "is_allowed"), [("node-1-2", "", True), ("node-1-1", "", False), ("node-1-1", "node-1-2", False)]
+)
+def test_a_blank_node_serves_copies_only_when_no_replica_of_its_predecessor_can_be_left(lost, away, is_allowed) -> None:
+    model = formed_model()
+    model.wipe(lost)
+    if away:
+        model.members[away].up = False
+    states = {node.name: replace(node, withholds_copies=node.name == lost) for node in model.observe().nodes}
+    actions = decide_cluster(observed(CLUSTER, states), CLUSTER).actions
+    allowed = [action.node for action in actions if "repl-diskless-sync-delay" in action.commands[0]]
+    assert allowed == [lost] * is_allowed
 
 
 def test_no_failover_is_forced_while_a_node_is_missing() -> None:

@@ -170,7 +170,7 @@ def test_the_share_of_a_processor_is_what_was_used_between_two_readings() -> Non
 
 
 @pytest.mark.parametrize("topology", ["replication", "cluster"])
-def test_a_node_that_waits_for_a_person_ends_the_wait_unless_a_failover_may_come(topology: str) -> None:
+def test_a_node_that_waits_for_a_person_ends_the_wait(topology: str) -> None:
     inventory = inventory_of(topology)
     log = "no failover after 0 s, and 10.0.0.9 still holds data: promote it; or create /data/start-anyway to give that data up"
 
@@ -186,4 +186,4 @@ def test_a_node_that_waits_for_a_person_ends_the_wait_unless_a_failover_may_come
             return log
 
     reason = Waiting().gave_up([inventory.data_nodes[0]]) or ""
-    assert ("still holds data: promote it" in reason) is (topology == "replication")
+    assert "still holds data: promote it" in reason

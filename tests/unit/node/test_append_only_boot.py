@@ -60,7 +60,8 @@ in_present_subnet() { cat "$1"; }
 say() { :; }; replace() { printf '%s\\n' "$2" > "$1"; }
 . "$1"; . "${1%/*}/confirm.sh"; . "${1%/*}/promotion.sh"
 primary_elsewhere() { echo $ELSEWHERE; }
-wait_for_failover() { touch "$DATA/waited"; }
+withholding_lines() { :; }
+yield_to_newer_copy() { touch "$DATA/waited"; }
 own_lines() { :; }
 settle_role; cp "$DATA/server.conf" "$DATA/first"; [ ! -e "$DATA/waited" ] || touch "$DATA/waited-first"
 settle_role
@@ -106,84 +107,3 @@ def test_a_primary_that_can_have_been_replaced_starts_with_its_writes_refused_ex
     refused = "min-replicas-to-write 1000000"
     assert refused not in (data / "first").read_text()
     assert (refused in (data / "server.conf").read_text().splitlines()[-1]) is (topology in ("sentinel", "replication"))
-
-
-LOST = """
-say() { printf '%s\\n' "$*"; }; replace() { :; }; own_lines() { :; }; sleep() { exit 9; }
-. "$1"; . "${1%/*}/confirm.sh"
-primary_elsewhere() { :; }
-survivor_in_shard() { [ -n "$SHARD_PEERS" ] && echo "$SHARD_PEERS"; }
-settle_role
-"""
-
-
-@pytest.mark.parametrize(
-    ("files", "peer", "waits_for"),
-    [
-        (("appendonly.aof.manifest", "appendonly.aof.1.incr.aof"), "10.0.0.9", ""),
-        ((), "10.0.0.9", "10.0.0.9 still holds data"),
-        (("appendonly.aof.1.incr.aof",), "", "a server would write over the rest"),
-        ((), "", ""),
-        (("../fenced",), "10.0.0.9", ""),
-    ],
-    ids=["whole", "removed, with a replica", "without manifest, the only node", "removed, the only node", "by a restore"],
-)
-def test_a_primary_without_its_log_does_not_start_while_the_data_exists(
-    files: tuple[str, ...], peer: str, waits_for: str, tmp_path: Path
-) -> None:
-    """Its server would start empty. Replicas would copy that, and what is left of the log would be overwritten."""
-    logs, shared = tmp_path / "data" / "appendonlydir", tmp_path / "shared"
-    for folder in (logs, shared):
-        folder.mkdir(parents=True)
-    for name in files:
-        (logs / name).write_text("x")
-    (shared / "declared.conf").write_text("appendonly yes\n")
-    (logs.parent / "server.conf").write_text("appendonly yes\n")
-    env = {**os.environ, "DATA": str(logs.parent), "shared": str(shared), "LINK_PORT": "6379", "TOPOLOGY": "replication",
-           "RESTART": "immediate", "SHARD_PEERS": peer, "FAILOVER_BOUND_SECONDS": "0"}  # fmt: skip
-    result = subprocess.run(["sh", "-uc", LOST, "sh", str(ROLE)], env=env, check=False, capture_output=True, text=True)
-    assert (result.returncode == 9) is bool(waits_for), result
-    assert waits_for in result.stdout
-
-
-@pytest.mark.parametrize(
-    ("restart", "log", "waits"), [("never", "no", True), ("never", "yes", False), ("immediate", "yes", False)]
-)
-def test_a_primary_that_stayed_down_does_not_bring_its_old_state_to_replicas(
-    restart: str, log: str, waits: bool, tmp_path: Path
-) -> None:
-    """As seen: `redis-topologies up` started a killed primary without any file, and its replicas copied that."""
-    data, shared = tmp_path / "data", tmp_path / "shared"
-    data.mkdir()
-    shared.mkdir()
-    (shared / "declared.conf").write_text(f"appendonly {log}\n")
-    (data / "server.conf").write_text(f"appendonly {log}\n")
-    if log == "yes":
-        (data / "appendonlydir").mkdir()
-        (data / "appendonlydir" / "appendonly.aof.manifest").write_text("x")
-    env = {**os.environ, "DATA": str(data), "shared": str(shared), "LINK_PORT": "6379", "TOPOLOGY": "replication",
-           "RESTART": restart, "ELSEWHERE": ""}  # fmt: skip
-    subprocess.run(["sh", "-uc", ASKED, "sh", str(ROLE)], env=env, check=True, capture_output=True, text=True)
-    assert (data / "waited").exists() is waits
-
-
-SURVIVOR = '. "$1"; ask() { cat "$INFO"; }; field() { tr -d "\\r" | sed -n "s/^$1://p"; }; survivor_in_shard 0'
-
-
-@pytest.mark.parametrize(
-    ("info", "has_data"),
-    [
-        ("role:slave\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:3\r\ndb0:keys=5\r\n", True),
-        ("role:slave\r\nmaster_link_status:up\r\ndb3:keys=5\r\n", True),
-        ("role:master\r\ndb0:keys=5\r\n", True),
-        ("role:slave\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:-1\r\ndb0:keys=5\r\n", False),
-        ("role:slave\r\nmaster_link_status:down\r\nmaster_link_down_since_seconds:3\r\n", False),
-    ],
-    ids=["it lost its primary", "it has not noticed yet", "it is primary", "it has just been started, too", "it has no key"],
-)
-def test_only_a_node_that_has_the_data_keeps_a_primary_from_starting(info: str, has_data: bool, tmp_path: Path) -> None:
-    (tmp_path / "info").write_text(f"uptime_in_seconds:9\r\n{info}")
-    (tmp_path / "data").mkdir()
-    env = {**os.environ, "DATA": str(tmp_path / "data"), "INFO": str(tmp_path / "info"), "SHARD_PEERS": "10.0.0.9", "PORT": "1"}
-    answer = subprocess.run(["sh", "-uc", SURVIVOR, "sh", str(ROLE)], env=env, check=False, capture_output=True, text=True)
-    assert (answer.stdout.strip() == "10.0.0.9") is has_data, answer

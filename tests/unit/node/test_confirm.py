@@ -12,11 +12,18 @@ CONFIRM = NODE_SCRIPTS / "confirm.sh"
 SENTINELS = "10.0.0.21 10.0.0.22 10.0.0.23"
 PEERS = "10.0.0.12 10.0.0.13"
 BOUND_SECONDS = 9
+HOW_MANY = 'how_many() { echo "$1" | grep -c .; }'
 
 
 def shell(script: str, *arguments: str, **environment: str) -> str:
     env = {**os.environ, "SENTINELS": SENTINELS, "PEERS": PEERS, "FAILOVER_BOUND_SECONDS": str(BOUND_SECONDS), **environment}
-    command = ["sh", "-uc", f'. "${{0%/*}}/role.sh"; . "${{0%/*}}/promotion.sh"; . "$0"; {script}', str(CONFIRM), *arguments]
+    command = [
+        "sh",
+        "-uc",
+        f'{HOW_MANY}; . "${{0%/*}}/role.sh"; . "${{0%/*}}/promotion.sh"; . "$0"; {script}',
+        str(CONFIRM),
+        *arguments,
+    ]
     return subprocess.run(command, env=env, capture_output=True, text=True, check=True).stdout.strip()
 
 
@@ -195,7 +202,8 @@ me() {
 }
 allow_promotion_when_synced
 """
-STUBS = 'in_present_subnet() { cat "$1"; }; say() { :; }; own_lines() { :; }; replace() { printf \'%s\\n\' "$2" > "$1"; }'
+STUBS = "yield_to_newer_copy() { :; }; withholding_lines() { :; }; "
+STUBS += 'in_present_subnet() { cat "$1"; }; say() { :; }; own_lines() { :; }; replace() { printf \'%s\\n\' "$2" > "$1"; }'
 LINK = f"role:slave master_host:{OTHER} master_link_status"
 NEVER, LOST = (f"{LINK}:down master_link_down_since_seconds:{seconds}" for seconds in (-1, 0))
 CONFIRMED = f"view:primary:{OTHER}"

@@ -14,8 +14,9 @@ BACKUP = "20260101T000000Z"
 USERS = {"default": "reset", "admin": "reset on #1 +@all", "app": "reset on #2 +get", "backup": "reset on #3 +psync"}
 PRELUDE = """
 STACK=shop NODE=node-1 TOPOLOGY=standalone RESTART=immediate ADDRESS=10.0.0.11 LINK_PORT=6379 TLS_MODE=off PEERS='' SHARD_PEERS=''
+scripts=$0
 . "$0/common.sh"
-for script in role confirm promotion password_login; do . "$0/$script.sh"; done
+for script in role confirm promotion password_login data_files kept_files newer_copy; do . "$0/$script.sh"; done
 DATA=$PWD/data shared=$PWD/shared
 """
 

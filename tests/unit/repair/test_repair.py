@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.observations import also_knowing, formed, identifier, inventory_of, observed, silent, with_line
+from tests.unit.observations import also_knowing, blank_member, formed, identifier, inventory_of, observed, silent, with_line
 from topologies.health.cluster_problems import Evidence
 from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.health.problem_types import ClusterProblem
@@ -195,6 +195,31 @@ def test_a_takeover_needs_consent_and_goes_to_the_most_advanced_replica(victims:
     assert all("--accept-loss" in reason for reason in held.held_back if "served by nobody" in reason)
     proposed = plan(seen, accept_loss=True)
     assert commands(proposed) == [(f"node-{victim[5]}-2", f"CLUSTER FAILOVER {how}") for victim in victims]
+
+
+def with_blank(*names: str) -> dict[str, NodeState]:
+    """A cluster in which blank nodes answer at the addresses of these primaries."""
+    states = formed(INVENTORY)
+    down(states, *names, seen="noaddr")
+    return states | {name: blank_member(INVENTORY, name, name[5] * 40) for name in names}
+
+
+@pytest.mark.parametrize(("victims", "how"), [((ONE, TWO), "TAKEOVER"), ((THREE,), "FORCE")])
+def test_the_replica_of_a_primary_that_came_back_empty_takes_over_without_consent(victims: tuple[str, ...], how: str) -> None:
+    seen = picture(with_blank(*victims))
+    assert seen.problems[0].text.endswith(f"{victims[0]} came back empty; node-{victims[0][5]}-2 holds their keys")
+    assert commands(plan(seen)) == [(f"node-{victim[5]}-2", f"CLUSTER FAILOVER {how}") for victim in victims]
+
+
+def test_a_replica_that_was_never_in_sync_replaces_an_empty_primary_only_with_consent() -> None:
+    states = with_blank(ONE)
+    info = states["node-1-2"].info
+    never = replace(info.replication, link_up=False, has_never_synced=True)
+    states["node-1-2"] = replace(states["node-1-2"], info=replace(info, replication=never))
+    seen = picture(states)
+    assert seen.problems[0].remedy.endswith("repair --stack {stack} --accept-loss")
+    assert plan(seen).steps == ()
+    assert commands(plan(seen, accept_loss=True)) == [("node-1-2", "CLUSTER FAILOVER FORCE")]
 
 
 def test_the_most_advanced_of_several_replicas_takes_over() -> None:

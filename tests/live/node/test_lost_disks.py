@@ -1,0 +1,196 @@
+"""A node that comes back blank, partly emptied or rolled back does not replace the newer copy on its replicas."""
+
+import contextlib
+import json
+import shlex
+
+import pytest
+
+from tests.live.harness import run
+from tests.live.ledger import wait_until_durable
+from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
+from tests.live.sandboxes import running_stack
+from tests.waiting import wait_until
+from topologies.converge.converge import converge
+from topologies.errors import CheckFailed
+from topologies.health.observation import observe
+
+ENGINES = [
+    pytest.param({}, id="default", marks=pytest.mark.release),
+    pytest.param({"name": "valkey", "version": "9.1"}, id="valkey-9.1", marks=pytest.mark.full),
+    pytest.param({"name": "redis", "version": "7.0"}, id="redis-7.0", marks=pytest.mark.full),
+]
+SLOW_TO_NOTICE = {
+    "cluster": {"cluster": {"node_timeout_seconds": 4}},
+    "sentinel": {"sentinel": {"down_after_seconds": 4, "failover_timeout_seconds": 10}},
+}
+"""A damaged node is back before the ordinary failover begins."""
+EMPTY = "rm -rf ./*"
+WITHOUT_DATA = "rm -rf appendonlydir dump.rdb pinned"
+WITHOUT_ROLE = "rm -f nodes.conf last-nodes.conf server.conf"
+TRUNCATED = "truncate -s 0 appendonlydir/*.incr.aof"
+ROLLED_BACK = "rm -rf ./* && cp -a .saved/* . && rm -r .saved"
+
+
+@pytest.fixture(params=ENGINES)
+def create(request, tmp_path, pytestconfig):
+    with contextlib.ExitStack() as held:
+
+        def create(topology: str, policy: str = "aof") -> Outages:
+            spec = SPECS[topology] | SLOW_TO_NOTICE.get(topology, {}) | {"engine": request.param}
+            spec |= {} if policy == "aof" else {"persistence": {"policy": policy}}
+            outages = Outages(held.enter_context(running_stack("disks", spec, tmp_path, pytestconfig)))
+            held.callback(lambda: print(outages.logs()))
+            write(outages)
+            return outages
+
+        yield create
+
+
+def write(outages: Outages) -> None:
+    assert len(outages.write(f"round-{len(outages.confirmed)}", 300)) > 200
+    wait_until_durable(outages.access)
+
+
+def damage(outages: Outages, script: str, *names: str) -> None:
+    outages.kill(*names)
+    for name in names:
+        outages.edit_volume(name, "/data", script)
+
+
+def save_disk(outages: Outages, name: str) -> None:
+    container = outages.stack.container(name)
+    container.pause()
+    outages.edit_volume(name, "/data", "mkdir .saved && cp -a ./* .saved/")
+    container.unpause()
+
+
+def replicas_of(outages: Outages, *names: str) -> list[str]:
+    addresses = {outages.inventory.node(name).address for name in names}
+    return [
+        node.name for node in observe(outages.access).nodes if node.replication and node.replication.primary_address in addresses
+    ]
+
+
+def await_all_keys(outages: Outages) -> None:
+    """Without any command of the toolkit."""
+
+    def missing() -> str:
+        is_loading = any(node.loading for node in observe(outages.access).nodes)
+        return "a node is loading" if is_loading else f"{len(lost)} keys" if (lost := outages.unserved()) else ""
+
+    wait_until("all keys", missing, SETTLE_SECONDS)
+
+
+def assert_whole(outages: Outages) -> None:
+    converge(outages.access)
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    assert outages.unserved() == set()
+
+
+def follow_advice(outages: Outages, kind: str) -> str:
+    problems = json.loads(outages.stack.script("status", "--json").failed(10).output)["problems"]
+    (remedy,) = {problem["remedy"] for problem in problems if problem["kind"] == kind}
+    run(shlex.split(remedy), outages.stack.env).ok()
+    return remedy
+
+
+@pytest.mark.parametrize("policy", ["aof", "rdb", "none"])
+def test_blank_cluster_nodes_have_the_replicas_of_their_predecessors_promoted(create, policy: str) -> None:
+    outages = create("cluster", policy)
+    for count in (1, 2):  # two of three leave no majority
+        lost = outages.primaries()[-count:]
+        damage(outages, EMPTY, *lost)
+        outages.start(*lost)
+        await_all_keys(outages)
+        assert_whole(outages)
+        write(outages)
+
+
+@pytest.mark.parametrize("command", ["up", "repair"])
+def test_commands_promote_the_replicas_of_two_blank_primaries(create, command: str) -> None:
+    outages = create("cluster", "rdb")
+    lost = outages.primaries()[:2]
+    damage(outages, EMPTY, *lost)
+    outages.stack.script("repair").failed(10).says("keeps the newest copy")
+    outages.start(*lost)
+    if command == "repair":
+        for name in lost:
+            outages.await_node(name, lambda node: node.reachable)
+        outages.stack.script("repair").ok()
+    assert_whole(outages)
+
+
+def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create) -> None:
+    outages = create("cluster")
+    outages.kill(*outages.nodes)
+    outages.edit_volume("node-2-1", "/data", EMPTY)
+    outages.start(*(name for name in outages.nodes if name != "node-2-2"))
+    outages.await_node("node-2-1", lambda node: node.reachable)
+    outages.stack.script("repair").failed(10)
+    outages.start("node-2-2")
+    outages.await_node("node-2-1", lambda node: node.replication.replicas)
+    with pytest.raises(CheckFailed, match="node-2-2"):
+        converge(outages.access)
+    assert follow_advice(outages, "leaderless").endswith("--accept-loss")
+    assert_whole(outages)
+
+
+@pytest.mark.parametrize("topology", SPECS)
+def test_a_primary_with_older_files_lets_its_replica_take_over(create, topology: str) -> None:
+    outages = create(topology)
+    for script in (ROLLED_BACK, TRUNCATED, WITHOUT_DATA, WITHOUT_ROLE, EMPTY):
+        print(f"=== {script}")
+        primary = outages.primaries()[0]
+        outages.settle()
+        if script == ROLLED_BACK:
+            save_disk(outages, primary)
+        write(outages)
+        damage(outages, script, primary)
+        outages.start(primary)
+        if topology == "replication" and script in (ROLLED_BACK, TRUNCATED, WITHOUT_DATA):
+            outages.await_node(primary, lambda node: node.is_primary and not node.unconfirmed)
+            assert outages.unserved() == set(), "applications find all keys at the address that they know"
+        assert_whole(outages)
+
+
+@pytest.mark.parametrize("policy", ["rdb", "none"])
+def test_a_killed_primary_of_a_plain_replication_gets_its_keys_back_from_a_replica(create, policy: str) -> None:
+    outages = create("replication", policy)
+    if policy == "rdb":
+        outages.ask("node-1", "SAVE")
+    write(outages)
+    outages.kill("node-1")
+    outages.start("node-1")
+    assert_whole(outages)
+    assert outages.primaries() == ["node-1"]
+
+
+@pytest.mark.parametrize(("topology", "policy"), [("replication", "rdb"), ("sentinel", "aof"), ("cluster", "aof")])
+def test_a_primary_without_data_files_waits_for_a_person_when_all_nodes_were_down(create, topology: str, policy: str) -> None:
+    outages = create(topology, policy)
+    primary = outages.primaries()[0]
+    for name in replicas_of(outages, primary):
+        outages.ask(name, "SAVE")
+    outages.kill(*outages.nodes)
+    outages.edit_volume(primary, "/data", WITHOUT_DATA)
+    outages.start(*outages.nodes)
+    with pytest.raises(CheckFailed, match="still holds data") as refusal:
+        converge(outages.access)
+    run(shlex.split(str(refusal.value).split("`")[-2]), outages.stack.env)
+    await_all_keys(outages)
+    outages.await_node(primary, lambda node: node.reachable)
+    assert_whole(outages)
+
+
+@pytest.mark.parametrize("topology", SPECS)
+def test_a_killed_primary_whose_files_are_current_starts_at_once(create, topology: str) -> None:
+    outages = create(topology)
+    for _ in range(3):
+        primary = outages.primaries()[0]
+        write(outages)
+        outages.kill(primary)
+        outages.start(primary)
+        outages.settle()
+        assert b"may be older" not in outages.stack.container(primary).logs()
+    assert outages.unserved() == set()
