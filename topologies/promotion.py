@@ -4,20 +4,21 @@ The old site stops taking writes, and has saved that, before the new one begins.
 """
 
 import logging
+import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
 from topologies.converge.converge import reach_shape
 from topologies.converge.hand_back import sole_primary
 from topologies.converge.sentinels import decide_sentinels
-from topologies.converge.standby_links import await_links
+from topologies.converge.standby_links import await_links, give_way
 from topologies.converge.standby_roles import demote, out_of_standby, send
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.health.observation import Observation, look
+from topologies.health.observation import Observation, look, observe
 from topologies.progress import Report
-from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.node_connections import Command, Fleet, Link
 from topologies.servers.replies import Replication, server_info, text
 from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
@@ -26,13 +27,15 @@ from topologies.standby.compatibility import require_compatible
 from topologies.standby.record import Record, best_copy
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
+from topologies.standby.two_primaries import TwoPrimaries, claim_of, forced
 from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
-from topologies.waiting import wait_until
+from topologies.waiting import retry, wait_until
 
 PAUSED_SECONDS = 1.0
 """Time for the standby to catch up while writes wait. Sentinels take a primary that pauses much longer for dead."""
 FENCE_SECONDS = 15
 """How long a source that is managed elsewhere is paused at first; topologies/node/standby_fence.sh extends that."""
+PROBE = "redis-topologies:probe"
 
 log = logging.getLogger(__name__)
 
@@ -67,9 +70,35 @@ class _Side:
                 )
         self.before.require_open("a promotion")
 
+    def await_primary(self, command: Command, remedy: str) -> str:
+        """Wait until the site's primary executes `command`, for longer than a pause lasts. Returns the name of that node."""
+
+        def attempt() -> str:
+            if (primary := sole_primary(self.look())) is None:
+                raise CheckFailed("it has no primary")
+            self.fleet.links[primary].ask(*command)
+            return primary
+
+        try:
+            return retry(f"stack {self.name} to take writes", attempt, FENCE_SECONDS + CATCH_UP_SECONDS, on=ToolkitError)
+        except ToolkitError as error:
+            raise CheckFailed(f"stack {self.name} takes no writes: {error}; {remedy}") from None
+
+    def await_end_of_pause(self) -> None:
+        """A pause holds PUBLISH back, and nothing else refuses it."""
+        remedy = f"if the other site still pauses them, run `redis-topologies promote --stack {self.name}` once both sites answer"
+        self.await_primary(("PUBLISH", PROBE, ""), remedy)
+
+    def await_writes(self) -> str:
+        """Deleting a key that does not exist changes nothing, but counts as a write. Returns the name of the primary."""
+        return self.await_primary(("DEL", f"{PROBE}:{secrets.token_hex()}"), f"see `redis-topologies status --stack {self.name}`")
+
 
 def promote_by_force(access: Access, report: Report) -> Promoted:
-    """Promote without asking the other site. Raises CheckFailed when no node has a copy."""
+    """Promote without the other site's last writes, and pause it. Raises CheckFailed when no node has a copy.
+
+    At a site that has a primary, this overrules an earlier promotion of the other site.
+    """
     return _promote_and_fence(access, report)
 
 
@@ -86,9 +115,11 @@ def _promote_and_fence(access: Access, report: Report, source: Source | None = N
             )
         with _without_followers(new):
             began = _drain(source, fleet.links[primary], new.name) if source and not new.primary else None
-            if not new.primary:
-                new.site.mark(new.nodes, "forced")
-                new.site.follower(new.nodes, "fence")
+            if new.primary and not source:
+                _overrule(new, records)
+                new.await_end_of_pause()
+            else:
+                _fence(new, records)
             if began and time.monotonic() - began > FENCE_SECONDS / 2:
                 raise CheckFailed("nothing was promoted, because the pause at the source may end; run the same command again")
             _take_writes(new, primary)
@@ -101,7 +132,37 @@ def _promote_and_fence(access: Access, report: Report, source: Source | None = N
                 f"{primary} is primary, but refuses writes because replication.min_replicas_to_write is {needed}; bring its "
                 f"replicas back with `redis-topologies up --stack {new.name}`"
             )
-    return Promoted(primary, pause_seconds=pause_seconds, record=None if new.primary or source else records[primary])
+        record = None if new.primary or source else records[primary]
+        return Promoted(new.await_writes(), pause_seconds=pause_seconds, record=record)
+
+
+def _promotion_time(*sites: Mapping[str, Record]) -> int:
+    """The present Unix time, or a later one if the sites have recorded a promotion by a clock that is ahead."""
+    return max(int(time.time()), *(record.promoted_at + 1 for records in sites for record in records.values()))
+
+
+def _fence(new: _Side, *sites: Mapping[str, Record]) -> None:
+    """Record a forced promotion, and start to pause the other site."""
+    new.site.record_promotion(new.nodes, _promotion_time(*sites), is_forced=True)
+    new.site.follower(new.nodes, "fence")
+
+
+def _overrule(new: _Side, records: dict[str, Record]) -> None:
+    """Pause the other site, and end the pause that it holds here. If it cannot be told, it learns of this from the pause."""
+    other: Site | None = None
+    theirs: dict[str, Record] = {}
+    try:
+        if (other := other_site(new.site.access, records)) is None:  # it is down, or the sites were separated: never pause it
+            new.site.record_promotion(new.nodes, _promotion_time(records), is_forced=True)
+            return
+        theirs = other.read(answering(observe(other.access)))
+    except ToolkitError as error:
+        log.info("the other site cannot be read: %s", error)
+    if other:
+        new.site.write_link(new.nodes, Source.of(other.access))
+    _fence(new, records, theirs)
+    if other:
+        other.forget(theirs, "fence")
 
 
 def _drain(source: Source, successor: Link, stack: str) -> float:
@@ -142,7 +203,13 @@ def promote(access: Access, report: Report) -> Promoted:
         other = _other_site(access, records)
         with locks_of(other.access).hold(SWITCHOVER), Fleet(other.access) as other_fleet:
             old = _Side(other, other_fleet)
-            _prepare(new, old, was_forced=any(record.was_forced for record in records.values()))
+            theirs = other.read(old.nodes)
+            _prepare(new, old, TwoPrimaries(new.name, old.name, claim_of(records, old.name), claim_of(theirs, new.name)))
+            if new.primary:  # a rebuilt site has no link yet
+                new.site.write_link(new.nodes, Source.of(other.access))
+            new.site.record_promotion(new.nodes, _promotion_time(records, theirs))
+            if new.primary and not old.before.is_standby:
+                give_way(other, old.nodes, has_other_data=new.before.of(new.primary).keys > 0)
             primary = new.primary or access.inventory.published_primary or new.nodes[0]
             with _without_followers(new):
                 pause_seconds = _swap(new, old, primary)
@@ -150,6 +217,7 @@ def promote(access: Access, report: Report) -> Promoted:
             new.site.forget(new.nodes, "forced", "fence", "state")
             other.follower(old.nodes, "start")
             reach_shape(fleet, access, report)
+            primary = new.await_writes()
             await_links(other, other_fleet, old.nodes, new.name, report)
     return Promoted(primary, other.name, pause_seconds)
 
@@ -158,13 +226,13 @@ def _records(side: _Side) -> dict[str, Record]:
     if not side.nodes:
         raise Unreachable(f"no data node of stack {side.name} answers; run `redis-topologies up --stack {side.name}`")
     records = side.site.read(side.nodes)
-    if not any(record.other_site for record in records.values()):
+    if not any(record.other_site for record in records.values()) and not (side.primary and other_site(side.site.access, records)):
         raise UsageError(f"stack {side.name} is no standby; to promote one of its replicas, use `redis-topologies switchover`")
     return records
 
 
 def _other_site(access: Access, records: dict[str, Record]) -> Site:
-    force = f"`redis-topologies promote --stack {access.inventory.stack} --accept-loss`"
+    force = forced(access.inventory.stack)
     try:
         other = other_site(access, records)
     except ToolkitError as error:
@@ -174,7 +242,7 @@ def _other_site(access: Access, records: dict[str, Record]) -> Site:
     return other
 
 
-def obstacle(new: Observation, old: Observation, was_forced: bool) -> str | None:
+def obstacle(new: Observation, old: Observation, both: TwoPrimaries) -> str | None:
     """Why `old` must not become the standby of `new`; all their nodes answer. Pure."""
     if new.is_standby:
         unsettled = None if old.is_standby or sole_primary(old) else old.stack
@@ -182,16 +250,15 @@ def obstacle(new: Observation, old: Observation, was_forced: bool) -> str | None
         unsettled = None if sole_primary(new) else new.stack
     if unsettled:
         return f"stack {unsettled} has no primary, or several; see `redis-topologies status --stack {unsettled}`"
-    if not (new.is_standby or old.is_standby or was_forced) and any(node.keys for node in old.nodes):
-        remedy = f"run `redis-topologies promote --stack {old.stack}`"
-        return f"both sites have a primary, and {new.stack} was not promoted last; {remedy}"
+    if not (new.is_standby or old.is_standby or both.latest == new.stack) and any(node.keys for node in old.nodes):
+        return f"{both.text}; {both.remedy}"
     return None
 
 
-def _prepare(new: _Side, old: _Side, was_forced: bool) -> None:
+def _prepare(new: _Side, old: _Side, both: TwoPrimaries) -> None:
     for side in (new, old):
         side.require_all_nodes(new.name)
-    if reason := obstacle(new.before, old.before, was_forced):
+    if reason := obstacle(new.before, old.before, both):
         raise CheckFailed(f"nothing was changed: {reason}")
     prepare_to_follow(old.site, old.before, new.site)
 
@@ -237,10 +304,11 @@ def _swap(new: _Side, old: _Side, primary: str) -> float | None:
         _refuse_writes(old)
     for name in old.nodes:  # only these offsets are final: a pause can expire
         if name == old.primary or not old.primary:
-            remedy = f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`"
-            _catch_up(
-                successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, f"{remedy}, if need be with --accept-loss"
+            remedy = (
+                f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`, "
+                f"if need be with {forced(old.name)}"
             )
+            _catch_up(successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, remedy)
     _take_writes(new, primary)
     return began and time.monotonic() - began
 

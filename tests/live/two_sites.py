@@ -5,14 +5,15 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from ipaddress import ip_network
 from pathlib import Path
 
 import redis
 
 from tests.live.docker_hosts import ADDRESSES, ENVIRONMENT, FOUR_HOSTS, Machines, three_hosts
-from tests.live.harness import Result, Stack, build_image, fresh_name, run
+from tests.live.harness import Result, Stack, build_image, engine, fresh_name, run
 from tests.live.ledger import fill, missing_in
 from tests.waiting import wait_until
 from topologies.health.observation import observe
@@ -82,6 +83,15 @@ class Sites:
 
         wait_until("both sites in sync", behind, HANG_SECONDS)
 
+    def kept_files_with(self, stack: Stack, word: str) -> list[str]:
+        """The kept snapshots of a stack's first node that contain `word`."""
+        return self.docker(stack, "exec", "node-1", "sh", "-c", f"grep -ls {word} /data/kept/*/dump.rdb || :").split()
+
+    def forget_kept_files(self) -> None:
+        for stack in (self.source, self.standby):
+            for node in stack.access().inventory.data_nodes:
+                self.docker(stack, "exec", node.name, "rm", "-rf", "/data/kept")
+
     def full_copies(self) -> int:
         """How many the nodes of both sites have sent since their start."""
         accesses = [stack.access() for stack in (self.source, self.standby)]
@@ -109,6 +119,16 @@ class Sites:
             yield
         finally:
             subprocess.run(["tc", "qdisc", "del", *device], check=True)
+
+
+class LocalSites(Sites):
+    """Both are on this machine's Docker engine, so there are no `machines`, and the link cannot be cut."""
+
+    def __init__(self, source: Stack, standby: Stack) -> None:
+        self.source, self.standby = source, standby
+
+    def docker(self, stack: Stack, verb: str, node: str, *words: str) -> str:
+        return run(["docker", verb, f"redis-{stack.name}-{node}", *words], stack.env).ok().output
 
 
 def _on_standby_host(*command: str) -> None:
@@ -156,8 +176,8 @@ def is_paused(access, node: str) -> bool:
 
 def load_images(machines: Machines, host: str, spec: Mapping, *others: str) -> None:
     """Copy the images of a spec, and `others` such as `client`, from this machine's engine."""
-    engine = f"{spec['engine'].get('name', 'redis')}-{spec['engine']['version']}"
-    tags = {engine: f"node:{engine}"} | {name: f"{name}:1" for name in {*others, *spec.keys() & {"endpoint", "monitoring"}}}
+    server = f"{spec['engine'].get('name', 'redis')}-{spec['engine']['version']}"
+    tags = {server: f"node:{server}"} | {name: f"{name}:1" for name in {*others, *spec.keys() & {"endpoint", "monitoring"}}}
     for name in tags:
         build_image(name)
     with tempfile.TemporaryDirectory() as folder:
@@ -200,4 +220,23 @@ def two_sites(folder: Path, source: Mapping, standby: Mapping, *images: str) -> 
             sites.source.script("hosts", "join").ok()
         sites.source.script("up").ok()
         sites.standby.script("up").ok()
+        yield sites
+
+
+@contextmanager
+def sites_on_one_engine(folder: Path, source: Mapping, standby: Mapping) -> Iterator[Sites]:
+    """Both are up on this machine's Docker engine, and reach each other at the address of its default bridge."""
+    (bridge, *_) = engine().api.inspect_network("bridge")["IPAM"]["Config"]
+    network = {"address": bridge.get("Gateway") or str(ip_network(bridge["Subnet"])[1])}
+    name = fresh_name("site", lambda name: [name, f"{name}-dr"])
+    sites = LocalSites(*(Stack(one, folder, folder / f"{one}.yaml") for one in (name, f"{name}-dr")))
+    with ExitStack() as cleanup:
+        for stack, spec in ((sites.source, source), (sites.standby, {**standby, "standby_of": {"stack": name}})):
+            stack.write_spec({**spec, "network": network, "data": {"on_destroy": "delete"}})
+            stack.note()
+            cleanup.callback(stack.note_file.unlink)
+            cleanup.callback(stack.remove)
+            stack.prepare()
+            stack.build_image()
+            stack.script("up").ok()
         yield sites

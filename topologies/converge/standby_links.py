@@ -4,8 +4,9 @@ import logging
 from collections.abc import Collection
 from pathlib import Path
 
+from topologies.converge.replication import decide_replication
 from topologies.converge.restart_order import is_copying
-from topologies.converge.standby_roles import demote, is_or_becomes_standby, out_of_standby, send
+from topologies.converge.standby_roles import demote, is_blank, out_of_standby, send
 from topologies.converge.wait_until_settled import COPY_SECONDS
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import Observation, look, observe
@@ -13,12 +14,14 @@ from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
+from topologies.stack.consent import consent_command
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import REFUSALS
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source, read_source
+from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites, forced
 from topologies.waiting import Wait, wait_until
 
 LINK_SECONDS = 30.0
@@ -54,58 +57,117 @@ def _require_fit(stack: str, spec: Spec, source: Source, needs_all_nodes: bool =
         require_fits_server(stack, spec, source.name, primary, len(source.addresses))
 
 
-def _successor(site: Site, observation: Observation) -> str | None:
-    """The other site's name, if it was promoted by force while this one was away. Raises ToolkitError."""
+def _replacement(site: Site, observation: Observation) -> TwoPrimaries | None:
+    """Both sites' claims, if the other site has a primary and was promoted after this one. Raises ToolkitError."""
     records = site.read(answering(observation))
-    if any(record.was_forced for record in records.values()) or not (other := other_site(site.access, records)):
-        return None
-    primaries = [node.name for node in observe(other.access).nodes if node.is_primary]
-    return other.name if any(record.was_forced for record in other.read(primaries).values()) else None
+    other = other_site(site.access, records)
+    both = compare_sites(site.name, records, other, observe(other.access)) if other else None
+    return both if both and both.outdated == site.name else None
 
 
 def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
-    """Demote a site that returns after a forced promotion. Its writes are paused, so it could not converge as it is."""
+    """Demote a site that returns after a forced promotion. Its writes are paused, so it could not converge as it is.
+
+    Raises CheckFailed for an outdated site that nothing has paused, because applications may have written to it.
+    """
     site, inventory = Site(access), access.inventory
     if not can_be_site(inventory.declared) or (observation := look(fleet, inventory)).is_standby:
         return
+    if answering(observation) and is_blank(observation):
+        return  # see `place_nodes`
     try:
-        successor = _successor(site, observation)
+        if _replacement(site, observation) is None:
+            return
     except ToolkitError as error:  # `update_standby` warns the user
         log.info("whether another site has taken over is unknown: %s", error)
-        return
-    if successor is None:
         return
 
     def absent() -> str:
         return ", ".join(node.name for node in look(fleet, inventory).nodes if not node.reachable or node.loading)
 
-    report(f"{successor} was promoted while {site.name} was away, so {site.name} keeps its data aside and follows it")
-    wait_until(f"all nodes of {site.name}", absent, LINK_SECONDS, POLL_SECONDS, remedy="run the same command again")
+    remedy = f"run `redis-topologies up --stack {site.name}` again"
+    wait_until(f"all nodes of {site.name}", absent, LINK_SECONDS, POLL_SECONDS, remedy=remedy)
     observation = look(fleet, inventory)
-    site.forget(answering(observation), "state")
+    if is_blank(observation) or (both := _replacement(site, observation)) is None:  # a late node may have a later record
+        return
+    if not both.other_claim.was_forced and _keys(observation):
+        raise CheckFailed(f"{both.text}; {both.remedy}")
+    report(f"{both.other} was promoted while {site.name} was away, so {site.name} keeps its data aside and follows it")
+    other = other_site(access, site.read(answering(observation)))
+    give_way(site, answering(observation), has_other_data=other is not None and _keys(observe(other.access)) > 0)
     demote(fleet, access, observation)
 
 
+def give_way(site: Site, names: Collection[str], has_other_data: bool) -> None:
+    """Prepare the outdated one of two primaries to follow the other site, however many keys each has, unless that is empty."""
+    site.forget(names, "state", "forced", "fence")
+    if has_other_data:
+        site.accept_other_data(names)
+
+
+def _keys(observation: Observation) -> int:
+    return max((node.keys for node in observation.nodes), default=0)
+
+
 def place_nodes(fleet: Fleet, access: Access, observation: Observation, report: Report) -> None:
-    """Link the nodes of a standby to the other site. At a promoted site, attach the nodes that missed the promotion."""
+    """Link a standby to the other site, give a blank stack its role, or attach the nodes that have missed a promotion."""
     site = Site(access)
-    if is_or_becomes_standby(observation, site.inventory):
+    if observation.is_standby or (is_blank(observation) and site.inventory.declared.standby_of):
         _link(site, fleet, observation, report)
-        return
+    elif is_blank(observation):
+        _place_blank_source(site, fleet, observation, report)
+    else:
+        _attach_late_nodes(site, fleet, observation, report)
+
+
+def _place_blank_source(site: Site, fleet: Fleet, observation: Observation, report: Report) -> None:
+    """Follow a standby that was promoted. Otherwise get a primary, unless the standby may have the only copy of the data."""
+    if other := other_site(site.access, {}):
+        there = observe(other.access)
+        if any(node.is_primary for node in there.nodes):
+            report(f"{site.name} has no data and {other.name} takes the writes, so {site.name} follows it")
+            _link(site, fleet, observation, report)
+            return
+        if not (site.inventory.declared.change.accept_loss or observation.closed_nodes):  # closed nodes wait for a restore
+            require_no_copy(site.name, there, [node.name for node in other.inventory.data_nodes])
+    actions = decide_replication(observation, site.inventory).actions
+    send(fleet, site.access, actions)
+    for text in filter(None, (action.text for action in actions)):
+        report(text)
+
+
+def require_no_copy(stack: str, standby: Observation, data_nodes: Collection[str]) -> None:
+    """Raises ToolkitError unless the standby of a blank stack is known to be empty too. Pure."""
+    refused = f"stack {stack} has no data, and takes no writes because its standby {standby.stack}"
+    start_empty = f"To start empty instead, run {consent_command(stack)}"
+    if keys := _keys(standby):
+        raise CheckFailed(
+            f"{refused} has {keys:,} keys. To go on with them and give up any later writes, run {forced(standby.stack)}, and "
+            f"then `up` again. {start_empty}"
+        )
+    if silent := [node for node in map(standby.of, data_nodes) if not node.reachable or node.loading]:
+        raise Unreachable(
+            f"{refused} may have it: {silent[0].problem or f'{silent[0].name} is loading'}. Bring that site back with "
+            f"`redis-topologies up --stack {standby.stack}`, and run `up` again. {start_empty}"
+        )
+
+
+def _attach_late_nodes(site: Site, fleet: Fleet, observation: Observation, report: Report) -> None:
     primary = next(node.name for node in observation.nodes if node.is_primary)
     late = [node.name for node in observation.nodes if node.is_standby]
     site.follower(late, "stop")
-    send(fleet, access, [out_of_standby(site.inventory, name, primary, is_current=False) for name in late])
+    send(fleet, site.access, [out_of_standby(site.inventory, name, primary, is_current=False) for name in late])
     report(f"{', '.join(late)} missed the promotion, and will follow {primary}")
 
 
 def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) -> None:
     names = answering(observation)
     records, new = site.read(names), [name for name in names if not observation.of(name).is_standby]
-    if any(not observation.of(name).is_unplaced for name in new) or any(record.was_forced for record in records.values()):
-        raise CheckFailed(
-            f"stack {site.name} has no primary, and a promotion has not reached all its nodes; run that `promote` again"
-        )
+    was_forced = any(record.was_forced for record in records.values())
+    if was_forced or any(not observation.of(name).is_unplaced for name in new):
+        successor = next((record.other_site for record in records.values() if record.other_site), site.name)
+        again = forced(site.name) if was_forced else f"`redis-topologies promote --stack {successor}`"
+        raise CheckFailed(f"stack {site.name} has no primary, and a promotion has not reached all its nodes; run {again} again")
     try:
         other = other_site(site.access, records)
         if (source := Source.of(other.access) if other else foreign_source(site.access)) is None:
@@ -124,7 +186,7 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
         other.forget(there, "forced", "fence")
     demote(fleet, site.access, observation)
     accepted = [name for name in names if records[name].has_refused_data and site.inventory.declared.change.accept_loss]
-    site.mark(accepted, "accept")
+    site.accept_other_data(accepted)
     site.follower(names, "start")
     await_links(site, fleet, names, source.name, report, accepted)
 
@@ -163,24 +225,47 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
         report(f"warning: if this stack has a standby, run `up` on that too: {error}")
         return
     known = next((record.other_site for record in records.values() if record.other_site), None)
-    if spec.standby_of and known is None:
+    if spec.standby_of and known != spec.standby_of.stack:
         raise CheckFailed(
             f"stack {site.name} has data of its own, so it does not become a standby. Remove standby_of, or delete that data "
             f"first: `redis-topologies down --stack {site.name} --data delete`"
         )
+    if known is None:
+        return
     try:
         if (other := other_site(access, records)) is None:
-            if known and not spec.standby_of:  # the user has separated the sites
+            if not spec.standby_of:  # the user has separated the sites
                 site.forget(names, "fence")
             return
         site.write_link(names, Source.of(other.access))
+        promoted_at = claim_of(records, other.name).promoted_at
+        site.record_promotion([name for name in names if records[name].promoted_at < promoted_at], promoted_at)  # new nodes
         there = observe(other.access)
+        if both := compare_sites(site.name, records, other, there):
+            report(f"warning: {both.text}; {both.remedy}")
+            return
         other.write_link(answering(there), Source.of(access))
         if silent := [node.problem for node in there.nodes if node.problem]:
             raise Unreachable(silent[0])
         require_compatible(other.name, other.inventory.declared, site.inventory)
     except ToolkitError as error:
         report(f"warning: the other site needs `redis-topologies up --stack {known}`: {error}")
+
+
+def await_standby_after_restore(access: Access, report: Report) -> None:
+    """Wait until the standby of a stack has the restored data. If it does not follow, warn and say why."""
+    if not can_be_site(access.inventory.declared):
+        return
+    try:
+        other = other_site(access, Site(access).read(answering(observe(access))))
+        if other is None:
+            return
+        report(f"waiting for the standby {other.name}, which keeps its data aside before it follows")
+        with Fleet(other.access) as fleet:
+            await_links(other, fleet, [node.name for node in other.inventory.data_nodes], access.inventory.stack, report)
+        report(f"`redis-topologies kept list --stack {other.name}` shows the data from before the restore")
+    except ToolkitError as error:
+        report(f"warning: the backup is restored, but the standby does not follow: {error}")
 
 
 def has_outdated_link(access: Access) -> bool:
@@ -190,7 +275,7 @@ def has_outdated_link(access: Access) -> bool:
     observation = observe(access)
     try:
         if not observation.is_standby:
-            return _successor(Site(access), observation) is not None
+            return _replacement(Site(access), observation) is not None
         records = Site(access).read(answering(observation))
         other = other_site(access, records)
         source = Source.of(other.access) if other else foreign_source(access)

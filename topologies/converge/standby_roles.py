@@ -8,6 +8,7 @@ from topologies.errors import CheckFailed
 from topologies.health.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
 from topologies.plan.config_files import trusted_certificates
 from topologies.servers.node_connections import Fleet
+from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access, Inventory
 from topologies.switchover import BARRED, ORDINARY
 
@@ -16,17 +17,20 @@ MARK = ("CONFIG", "SET", "replica-announced", "no", PRIORITY, BARRED, "masteruse
 SAVE_ROLE = ("CONFIG", "REWRITE")
 
 
-def is_or_becomes_standby(observation: Observation, inventory: Inventory) -> bool:
-    """Whether convergence must promote nobody."""
-    is_blank = all(node.is_unplaced and not holds_data(node) for node in observation.nodes if node.info)
-    return observation.is_standby or (is_blank and inventory.declared.standby_of is not None)
+def is_blank(observation: Observation) -> bool:
+    """Whether no node has a role or data: the stack is new, or has lost its volumes."""
+    return all(node.is_unplaced and not holds_data(node) for node in observation.nodes if node.info)
 
 
 def decide_standby(observation: Observation, inventory: Inventory) -> Decision | None:
-    """The next steps of convergence; None for a stack that has no standby node, and gets none."""
+    """The steps of convergence before `place_nodes`; None if the roles of the stack do not depend on another site.
+
+    No node of a standby is promoted. A blank stack gets no primary until it is known that no other site has its data.
+    """
+    spec = inventory.declared
     if inventory.topology == "cluster":
         return None
-    if is_or_becomes_standby(observation, inventory):
+    if observation.is_standby or (is_blank(observation) and (spec.standby_of or can_be_site(spec))):
         absent = [node for node in observation.nodes if not node.reachable or node.loading]
         waits = [Wait("nodes", f"{node.name} to answer: {node.problem or 'it is loading its data'}") for node in absent]
         return decision(waits=waits)

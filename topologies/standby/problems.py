@@ -11,6 +11,7 @@ from topologies.stack.inventory import Access
 from topologies.standby.record import REFUSALS, Record
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
+from topologies.standby.two_primaries import compare_sites
 
 BOTH_SITES = "both_sites_writable"
 """A kind of problem; part of the `--json` output."""
@@ -26,16 +27,17 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
             return _with_former_source(judged, source)
         if (other := other_site(access, records)) is None:
             return judged
+        there = observe(other.access)
+        if any(node.is_primary for node in observation.nodes) and (
+            both := compare_sites(observation.stack, records, other, there)
+        ):
+            return _with_two_primaries(judged, both.text, both.remedy)
     except ToolkitError as error:
         return replace(judged, warnings=(*judged.warnings, f"whether another site follows is unknown: {error}"))
-    return _with_standby(judged, observation, observe(other.access), records)
+    return _with_standby(judged, there)
 
 
-def _with_standby(judged: StackVerdict, observation: Observation, there: Observation, records: dict[str, Record]) -> StackVerdict:
-    if all(any(node.is_primary for node in site.nodes) for site in (observation, there)):
-        is_newer = any(record.was_forced for record in records.values()) or not any(node.keys for node in there.nodes)
-        new, old = (observation.stack, there.stack) if is_newer else (there.stack, observation.stack)
-        return _with_two_primaries(judged, old, f"redis-topologies promote --stack {new}")
+def _with_standby(judged: StackVerdict, there: Observation) -> StackVerdict:
     if there.is_standby and not any(link_problems(there)):
         return replace(judged, summary=f"{judged.summary}; {there.stack} is its {link_summary(there)}")
     warning = f"{there.stack} does not follow this stack; see `redis-topologies status --stack {there.stack}`"
@@ -47,12 +49,12 @@ def _with_former_source(judged: StackVerdict, source: Source) -> StackVerdict:
         source.primaries()
     except Unreachable:
         return replace(judged, warnings=(*judged.warnings, f"{source.name} is away; if it stays down, remove standby_of"))
-    return _with_two_primaries(judged, source.name, f"on its own machine: redis-topologies down --stack {source.name}")
+    text = f"both sites have a primary, and {source.name} is the outdated one"
+    return _with_two_primaries(judged, text, f"on its own machine: `redis-topologies down --stack {source.name}`")
 
 
-def _with_two_primaries(judged: StackVerdict, old: str, remedy: str) -> StackVerdict:
-    problem = PlainProblem(BOTH_SITES, (), f"both sites have a primary, and {old} is the outdated one", remedy=remedy)
-    return replace(judged, problems=(problem, *judged.problems))
+def _with_two_primaries(judged: StackVerdict, text: str, remedy: str) -> StackVerdict:
+    return replace(judged, problems=(PlainProblem(BOTH_SITES, (), text, remedy=remedy), *judged.problems))
 
 
 def _with_refusals(judged: StackVerdict, records: dict[str, Record]) -> StackVerdict:

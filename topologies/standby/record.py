@@ -6,20 +6,24 @@ from dataclasses import dataclass
 from topologies.health.observation import NodeState, Observation
 
 ACCEPT = (
-    "to go on with the standby's data: redis-topologies promote --stack {stack} --accept-loss; "
-    "to give it up: redis-topologies up --stack {stack} --set change.accept_loss=true"
+    "to go on with the standby's data and give up what the other site holds: "
+    "`redis-topologies promote --stack {stack} --accept-loss`; "
+    "to give up the standby's data: `redis-topologies up --stack {stack} --accept-loss`"
 )
 REFUSALS = {
     "older": ("the other site came back with older or much less data", ACCEPT),
-    "newer": ("the other site has a newer engine", "set the same engine.version, then redis-topologies up --stack {stack}"),
-    "unsaved": ("its own data cannot be kept aside", "free some disk space; see redis-topologies logs --stack {stack}"),
+    "newer": ("the other site has a newer engine", "set the same engine.version, then `redis-topologies up --stack {stack}`"),
+    "unsaved": ("its own data cannot be kept aside", "free some disk space; see `redis-topologies logs --stack {stack}`"),
 }
 """Reason and remedy for each decision of topologies/node/standby.sh that needs a person."""
 
 
 @dataclass(frozen=True)
 class Record:
-    """`history` and `position` are the last replication id and offset. Times are Unix times of the node, 0 for never."""
+    """`history` and `position` are the last replication id and offset. Times are Unix times, 0 for never.
+
+    `promoted_at` is the time of this site's last promotion.
+    """
 
     other_site: str = ""
     link_digest: str = ""
@@ -30,16 +34,21 @@ class Record:
     position: int = 0
     synced_at: int = 0
     heard_at: int = 0
+    promoted_at: int = 0
 
 
 def parse_record(text: str) -> Record:
     """Read lines of the form FILE:CONTENT."""
     files = dict(line.split(":", 1) for line in text.splitlines())
     name, _, digest = files.get("other", "").partition(" ")
+    promoted_at = int(time) if (time := files.get("promoted", "")).isdecimal() else 0
     if len(state := files.get("state", "").split()) != 6:  # missing, or cut short by a power loss
-        return Record(name, digest, "forced" in files)
+        return Record(name, digest, "forced" in files, promoted_at=promoted_at)
     decision, judged, history, *numbers = state
-    return Record(name, digest, "forced" in files, decision, judged == "older", history, *map(int, numbers))
+    position, synced_at, heard_at = map(int, numbers)
+    return Record(
+        name, digest, "forced" in files, decision, judged == "older", history, position, synced_at, heard_at, promoted_at
+    )
 
 
 def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:

@@ -1,5 +1,6 @@
 """Reads and writes the link files on the data nodes of a site, runs their script, and finds the other site."""
 
+import logging
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
@@ -8,7 +9,7 @@ from typing import Any, Literal
 
 from docker.errors import APIError
 
-from topologies.errors import CheckFailed, NotOurs, Unreachable
+from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
 from topologies.health.observation import Observation
 from topologies.hosts.docker_client import TIMEOUT_SECONDS, connect
 from topologies.hosts.engine_affinity import engine_of
@@ -17,15 +18,18 @@ from topologies.hosts.revival import OWNER_LABEL
 from topologies.hosts.stack_engines import StackEngines
 from topologies.plan.config_files import CONFIG, SCRIPTS
 from topologies.pulumi_cli.failures import NoStack
+from topologies.spec.fields.stack import Spec
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
-from topologies.stack.stack import DeployedAccess, Project
+from topologies.stack.stack import DeployedAccess, Project, Stack
 from topologies.standby.record import Record, parse_record
 from topologies.standby.source import Source, read_source
 
 FOLDER = f"{DATA}/site"
-_READ = f"! cd {FOLDER} 2>/dev/null || grep -s '' other forced state || :"
+_READ = f"! cd {FOLDER} 2>/dev/null || grep -s '' other promoted forced state || :"
 _WRITE = f'umask 077 && mkdir -p {FOLDER} && cd {FOLDER} && put() {{ printf "%s\\n" "$2" > new && mv new "$1"; }}'
+
+log = logging.getLogger(__name__)
 
 
 class Site:
@@ -42,9 +46,13 @@ class Site:
         values = {"CA": other.ca, "LINK": other.link_file, "OTHER": f"{other.name} {other.digest}"}
         self._run(names, lambda _: f'{_WRITE} && put ca.crt "$CA" && put link "$LINK" && put other "$OTHER"', values)
 
-    def mark(self, names: Iterable[str], file: Literal["forced", "accept"]) -> None:
-        """`forced`: the other site does not know of this one's promotion. `accept`: follow it although its data is older."""
-        self._run(names, lambda _: f"{_WRITE} && put {file} yes")
+    def record_promotion(self, names: Iterable[str], at: int, is_forced: bool = False) -> None:
+        """`at` is a Unix time. `is_forced` means that the other site does not know of the promotion."""
+        self._run(names, lambda _: f"{_WRITE} && put promoted {at}" + (" && put forced yes" if is_forced else ""))
+
+    def accept_other_data(self, names: Iterable[str]) -> None:
+        """Let nodes keep their data aside and follow the other site, even if its data looks older."""
+        self._run(names, lambda _: f"{_WRITE} && put accept yes")
 
     def forget(self, names: Iterable[str], *files: Literal["forced", "fence", "state"]) -> None:
         self._run(names, lambda _: "rm -f " + " ".join(f"{FOLDER}/{file}" for file in files))
@@ -90,18 +98,46 @@ def _project(access: Access) -> Project | None:
 
 
 def other_site(access: Access, records: Mapping[str, Record]) -> Site | None:
-    """The other site, if this project manages it. Either spec must name the other stack in `standby_of`."""
+    """The other site, if this project manages it. The spec of one site must name the other in `standby_of`."""
     project = _project(access)
     if source := access.inventory.declared.standby_of:
         return None if source.is_managed_elsewhere else Site((project or find_project(source.stack)).stack(source.stack).access())
-    if not (name := next((record.other_site for record in records.values() if record.other_site), None)):
-        return None
-    other = (project or find_project(name)).stack(name)
+    if name := next((record.other_site for record in records.values() if record.other_site), None):
+        return _standby_site((project or find_project(name)).stack(name), access.inventory.stack)
+    return _search_standby(access.inventory.stack, project)
+
+
+def _search_standby(source: str, project: Project | None) -> Site | None:
+    """Search the project for the standby of a stack. A stack that has lost its volumes has no record of it."""
     try:
-        named = other.access().inventory.declared.standby_of if other.outputs() else None
+        stacks = (project or find_project(source)).stacks()
+    except ToolkitError as error:  # no standby can have found its source in such a project
+        log.info("the stacks of the project cannot be listed: %s", error)
+        return None
+    candidates = (stack for stack in stacks if stack.name != source and _may_name(stack, source))
+    return next(filter(None, (_standby_site(stack, source) for stack in candidates)), None)
+
+
+def _may_name(stack: Stack, source: str) -> bool:
+    """Whether `stack` names `source`. Its spec is asked first, because that is much faster to read than its state."""
+    readers: tuple[Callable[[], Spec], ...] = (stack.spec, lambda: stack.access().inventory.declared)
+    for read_spec in readers:
+        try:
+            named = read_spec().standby_of
+        except ToolkitError as error:  # an unrelated stack must not keep this one from starting
+            log.info("whether stack %s is a standby is unknown: %s", stack, error)
+        else:
+            return named is not None and named.stack == source
+    return False
+
+
+def _standby_site(stack: Stack, source: str) -> Site | None:
+    """The site of `stack`, if it is up and was deployed as the standby of `source`."""
+    try:
+        named = stack.access().inventory.declared.standby_of if "inventory" in stack.outputs() else None
     except NoStack:
         return None
-    return Site(other.access()) if named and named.stack == access.inventory.stack else None
+    return Site(stack.access()) if named and named.stack == source else None
 
 
 def foreign_source(access: Access) -> Source | None:

@@ -78,7 +78,10 @@ class Source:
         if found := {address: node for address, node in nodes.items() if node.replication.role == "primary"}:
             return found
         if any(node.replication.is_standby for node in nodes.values()):
-            raise Unreachable(f"the source {self.name} is a standby itself; run `redis-topologies promote` on one of the sites")
+            raise Unreachable(
+                f"the source {self.name} is a standby itself. To go on with its data and give up the writes that it lacks, run "
+                f"`redis-topologies promote --stack {self.name} --accept-loss`"
+            )
         reason = next(map(str, silent.values()), "all its addresses lead to replicas")
         raise Unreachable(f"the source {self.name} has no primary that answers: {reason}")
 

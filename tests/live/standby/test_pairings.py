@@ -49,7 +49,7 @@ def test_crashes_and_promotions_in_both_directions_lose_nothing(engine, tmp_path
             assert lost(new.access(), load.ledger) == []
 
 
-STALLED_ATTEMPT = """. "$0"; has_login=yes judged=- position_before=0
+STALLED_ATTEMPT = """. "$0"; mkdir -p "$ANSWERS"; has_login=yes judged=- position_before=0
     look_at_self; disconnect; probe; look_at_self; decide
     me() {
         if [ "$*" = "REPLICAOF ${target%:*} ${target#*:}" ]; then

@@ -47,6 +47,7 @@ def deployed(tmp_path_factory):
 @pytest.fixture
 def sites(deployed):
     deployed.wait_in_sync()
+    deployed.forget_kept_files()
     return deployed
 
 
@@ -147,7 +148,7 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
     sites.source.script("status").failed(ExitCode.MISSED).says(
         "both sites have a primary", f"promote --stack {sites.standby.name}"
     )
-    sites.source.script("promote").failed(ExitCode.MISSED).says("was not promoted last")
+    sites.source.script("promote").failed(ExitCode.MISSED).says("is the outdated one")
     promote(sites.standby)
     assert missing_at(sites.source, before) + missing_at(sites.source, after) == []
     assert ask(source, "node-1", "GET", "only-at-old-site") is None
@@ -236,11 +237,10 @@ def test_a_source_that_returns_empty_does_not_empty_the_standby(sites):
 
 def test_the_standby_follows_an_empty_source_when_the_loss_is_accepted(sites):
     ledger = empty_the_site_that_takes_writes(sites)
-    sites.source.script("up", "--set", "change.accept_loss=true").ok()
+    sites.source.script("up", "--accept-loss").ok()
     assert missing_at(sites.source, ledger) == list(ledger.acknowledged)
     assert sites.docker(sites.source, "exec", "node-1", "sh", "-c", "grep -l precious /data/kept/*/dump.rdb")
     promote(sites.source)
-    sites.source.script("up", "--unset", "change.accept_loss").ok()
 
 
 @pytest.mark.parametrize("what", ["passwords", "ca"])

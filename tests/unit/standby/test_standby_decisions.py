@@ -6,10 +6,12 @@ import pytest
 
 from tests.unit.observations import blank, inventory_of, observed, primary, replica, sentinel, server, watched
 from topologies.converge.converge import decide
-from topologies.errors import InvalidInput
+from topologies.converge.standby_links import require_no_copy
+from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.health.observation import NodeState
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import verdict
+from topologies.next_steps import advice_in
 from topologies.promotion import obstacle
 from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.spec.checks import check
@@ -18,6 +20,7 @@ from topologies.spec.fields.standby import StandbyOf
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import Record, best_copy, parse_record
 from topologies.standby.source import read_source
+from topologies.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.throwaway.isolation import isolated
 
 SITE = {"tls": "required", "network": {"address": "192.0.2.1"}, "engine": {"version": "8.0"}}
@@ -144,11 +147,45 @@ def test_a_half_written_state_counts_as_unknown():
     assert parse_record("other:main 12ab\nforced:yes\nstate:stay - on") == Record("main", "12ab", was_forced=True)
 
 
-def test_of_two_writable_sites_only_the_one_promoted_last_may_win():
-    writable = site(primary("node-1", keys=5))
-    assert obstacle(writable, writable, was_forced=True) is None
-    assert "was not promoted last" in obstacle(writable, writable, was_forced=False)
+def between(own, other):
+    """Two primaries by what each site's node has recorded."""
+    claims = (claim_of({"node-1": record}, rival) for record, rival in ((own, "dr"), (other, INVENTORY.stack)))
+    return TwoPrimaries(INVENTORY.stack, "dr", *claims)
+
+
+LINKED, OTHER = Record("dr"), Record(INVENTORY.stack)
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "outdated"),
+    [
+        (replace(LINKED, promoted_at=1), replace(OTHER, promoted_at=2), INVENTORY.stack),
+        (replace(LINKED, promoted_at=2), replace(OTHER, promoted_at=1, was_forced=True), "dr"),
+        (LINKED, replace(OTHER, was_forced=True), INVENTORY.stack),
+        (Record(), OTHER, INVENTORY.stack),
+        (LINKED, Record("third", promoted_at=9), "dr"),
+        (LINKED, OTHER, None),
+    ],
+)
+def test_of_two_writable_sites_only_the_one_promoted_last_may_win(own, other, outdated):
+    both, writable = between(own, other), site(primary("node-1", keys=5))
+    assert both.outdated == outdated
+    assert (obstacle(writable, writable, both) is None) == (outdated == "dr")
+    assert [step.gives_up_data for step in advice_in(both.remedy)] == [outdated is None, True]
 
 
 def test_a_planned_promotion_waits_for_a_failover_at_the_source():
-    assert "has no primary" in obstacle(site(), site(*(replica(name, "10.0.0.1") for name in NAMES)), was_forced=False)
+    assert "has no primary" in obstacle(site(), site(*(replica(name, "10.0.0.1") for name in NAMES)), between(LINKED, OTHER))
+
+
+def test_a_blank_source_gets_no_primary_before_its_standby_was_asked():
+    assert decide(site(*map(blank, NAMES)), inventory_of("sentinel", **SITE)).actions == ()
+
+
+def test_a_blank_source_starts_only_if_its_standby_is_known_to_be_empty():
+    empty = [follower(name, keys=0) for name in NAMES]
+    require_no_copy("main", site(*empty), NAMES)
+    with pytest.raises(CheckFailed, match="has 10 keys"):
+        require_no_copy("main", site(*empty[1:]), NAMES)
+    with pytest.raises(Unreachable, match="may have it: node-1 is silent"):
+        require_no_copy("main", site(*empty[1:], NodeState("node-1", problem="node-1 is silent")), NAMES)
