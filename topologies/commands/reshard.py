@@ -8,6 +8,7 @@ usage: redis-topologies reshard --stack NAME [--dry-run] [--weights NODE=WEIGHT,
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Annotated, Any
 
 import typer
@@ -18,16 +19,22 @@ from rich.table import Table
 
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
+from topologies.converge.dissolved_shards import dissolved_shards, refound_shards
 from topologies.errors import CheckFailed, UsageError
+from topologies.health.guarantees import WHY_THREE, lacks_voters
+from topologies.health.observation import observe
 from topologies.health.problem_types import shorten
 from topologies.hosts.state_guard import current_access
 from topologies.monitoring.operations import noted
-from topologies.reshard.description import consequences, headline
+from topologies.plural import plural
+from topologies.reshard.description import consequences, headline, outcome
 from topologies.reshard.key_mover import Progress
 from topologies.reshard.move_slots import MoveResult, abort, carry_out, resume
 from topologies.reshard.proposal import Proposal, propose
+from topologies.reshard.readiness import refusing_targets
 from topologies.reshard.slot_plan import Measure, total
 from topologies.reshard.throttle import Limits
+from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESHARD
 from topologies.stack.stack import locks_of
@@ -37,16 +44,24 @@ PRINT_SECONDS = 2.0
 
 app = new_app(invoke_without_command=True)
 StallOption = Annotated[
-    float, typer.Option("--stall-ms", min=1, max=100, help="About how long, in ms, a node moves keys before it serves clients.")
+    float | None,
+    typer.Option(
+        "--stall-ms",
+        min=1,
+        max=100,
+        help="Move key by key, and let a node serve clients after about this many ms of moving; key by key, the default is 2.",
+    ),
 ]
 RateOption = Annotated[
-    float | None, typer.Option("--rate-mb", min=0.1, help="Bandwidth limit per node, in MB/s; default: no limit.")
+    float | None,
+    typer.Option("--rate-mb", min=0.1, help="Move key by key, at most this many MB/s from or to a node; default: no limit."),
 ]
 
 
-def limits(stall_ms: float, rate_mb: float | None) -> Limits:
+def limits(stall_ms: float | None, rate_mb: float | None) -> Limits:
     """Convert --stall-ms and --rate-mb to seconds and bytes per second."""
-    return Limits(stall_ms / 1000, rate_mb * 1e6 if rate_mb else None)
+    stall_seconds = stall_ms / 1000 if stall_ms else Limits.stall_seconds
+    return Limits(stall_seconds, rate_mb * 1e6 if rate_mb else None, insists_on_keys=stall_ms is not None)
 
 
 @app.callback()
@@ -60,19 +75,35 @@ def main(
     ] = "",
     by: Annotated[str, typer.Option(metavar="slots|keys|bytes", help="What to balance.")] = "slots",
     way: Annotated[str, typer.Option(metavar="auto|keys", help="keys: use MIGRATE instead of atomic migration.")] = "auto",
-    stall_ms: StallOption = Limits.stall_seconds * 1000,
+    stall_ms: StallOption = None,
     rate_mb: RateOption = None,
+    without_failover: Annotated[
+        bool, typer.Option("--without-failover", help="Allow fewer than three shards with slots, which ends automatic failover.")
+    ] = False,
     as_json: JsonOption = False,
 ) -> None:
     """Give each shard of a cluster its share of slots, keys or bytes, moving as few slots as possible."""
     context.obj = stack
-    if context.invoked_subcommand is not None:
+    if (subcommand := context.invoked_subcommand) is not None:
+        given = {
+            "--dry-run": plan, "--weights": weights, "--by": by != "slots", "--way": way != "auto", "--stall-ms": stall_ms,
+            "--rate-mb": rate_mb, "--without-failover": without_failover, "--json": as_json,
+        }  # fmt: skip
+        if ignored := [option for option, value in given.items() if value]:
+            raise UsageError(
+                f"{', '.join(ignored)} before `{subcommand}` would have no effect; `{subcommand}` takes --stall-ms, --rate-mb "
+                "and --json, after its name"
+            )
         return
     if by not in ("slots", "keys", "bytes") or way not in ("auto", "keys"):
         raise UsageError(f"--by is slots, keys or bytes, --way is auto or keys; got {by} and {way}")
     measure: Measure = by  # type: ignore[assignment]  # checked above
     access = current_access(stack_of(context, stack))
-    proposal = propose(access, parse_weights(weights), measure, method="keys" if way == "keys" else None)
+    chosen, shares = limits(stall_ms, rate_mb), parse_weights(weights)
+    if not shares:
+        _include_dissolved_shards(access, plan)
+    proposal = propose(access, shares, measure, method="keys" if way == "keys" else None, limits=chosen)
+    proposal = replace(proposal, problems=(*proposal.problems, *_objections(access, proposal, without_failover)))
     if as_json and plan:
         print_json(plan_json(proposal))
     elif not as_json:
@@ -84,15 +115,40 @@ def main(
             print_json({"plan": plan_json(proposal), "done": None})
         return
     with _moving(access) as (report, watch):
-        result = carry_out(access, proposal, limits(stall_ms, rate_mb), report, watch)
+        result = carry_out(access, proposal, chosen, report, watch)
     show_result(result, as_json, proposal)
+
+
+def _include_dissolved_shards(access: Access, is_dry_run: bool) -> None:
+    """Equal shares are for all declared shards, so a shard whose nodes have joined others gets a primary first."""
+    report = make_console(stderr=True).print
+    if not (numbers := dissolved_shards(observe(access), access.inventory)):
+        return
+    if is_dry_run:
+        report(f"shard {', '.join(map(str, numbers))} has no primary; it first gets one, and then a share that this plan omits")
+        return
+    with locks_of(access).hold(RESHARD):
+        refound_shards(access, report)
+
+
+def _objections(access: Access, proposal: Proposal, without_failover: bool) -> Iterator[str]:
+    """What speaks against a plan that a person has asked for. `up` repairs these causes itself, and a drill undoes its move."""
+    inventory = access.inventory
+    with Fleet(access, inventory.data_nodes) as fleet:
+        yield from refusing_targets(fleet, proposal.moves, inventory.stack)
+    voters = len(proposal.owners_afterwards)
+    if proposal.emptied and not without_failover and lacks_voters(inventory, voters):
+        yield (
+            f"only {plural(voters, 'shard')} would own slots, and {WHY_THREE}. Give at least three shards a weight above 0, "
+            "or add --without-failover if you can do without automatic failover"
+        )
 
 
 @app.command("resume")
 def resume_command(
     context: typer.Context,
     stack: NameOption = None,
-    stall_ms: StallOption = Limits.stall_seconds * 1000,
+    stall_ms: StallOption = None,
     rate_mb: RateOption = None,
     as_json: JsonOption = False,
 ) -> None:
@@ -108,7 +164,7 @@ def abort_command(
     context: typer.Context,
     stack: NameOption = None,
     back: Annotated[bool, typer.Option("--back", help="Move slots back to where they were before.")] = False,
-    stall_ms: StallOption = Limits.stall_seconds * 1000,
+    stall_ms: StallOption = None,
     rate_mb: RateOption = None,
     as_json: JsonOption = False,
 ) -> None:
@@ -205,10 +261,8 @@ def show_result(result: MoveResult, as_json: bool, proposal: Proposal | None = N
     """Print what was done."""
     if as_json:
         figures = {"slots": result.slots, "keys": result.keys, "bytes": result.bytes, "seconds": round(result.seconds, 3)}
+        figures["keys_before"] = result.keys_before
         print_json({"plan": plan_json(proposal), "done": figures} if proposal else {"done": figures})
         return
     rate = f", {result.keys / result.seconds:,.0f} keys/s" if result.seconds > 0 and result.keys else ""
-    make_console().print(
-        f"moved {result.slots:,} slots with {result.keys:,} keys, about {format_bytes(result.bytes)}, in {result.seconds:.1f} s"
-        f"{rate}; all slots are served, none is open",
-    )
+    make_console().print(f"{outcome(result)}{rate}; all slots are served, none is open")

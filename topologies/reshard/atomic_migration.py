@@ -2,6 +2,9 @@
 
 Valkey 9 has CLUSTER MIGRATESLOTS, sent to the source; Redis 8.4 has CLUSTER MIGRATION IMPORT, sent to the target. When this
 process dies, the servers finish what they have begun.
+
+Valkey cancels a migration when the target refuses a key. Redis only logs the refusal and completes the migration, and then the
+source deletes its keys. So a target of Redis is told to exit at such a refusal: the migration fails, and the source keeps all.
 """
 
 from collections import Counter
@@ -22,6 +25,7 @@ QUIET_SECONDS = 120.0
 """How long to wait for a migration whose state does not change."""
 VALKEY_BATCH_KEYS = 100_000
 """A source of Valkey answers nobody while it deletes what it has given away. With millions of keys it would be taken for dead."""
+EXIT_AT_REFUSAL = {"propagation-error-behavior": "panic"}
 SUCCEEDED = frozenset({"success", "completed"})
 ENDED = SUCCEEDED | {"failed", "cancelled", "canceled"}
 
@@ -88,12 +92,12 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
     """
     earlier = {migration.name for node in cluster.primaries for migration in _migrations(fleet, method, node)}
     commands = start_commands(method, cluster, moves)
+    # Sent with each start, because a target that has restarted since the last one has its declared parameters again.
+    guard = [("CONFIG", "SET", *setting) for setting in EXIT_AT_REFUSAL.items() if method == "redis"]
     for node, command in commands:
         fleet.links[node].ensure_ours()
-        try:
-            fleet.links[node].ask(*command)
-        except Refused as error:
-            raise Unreachable(f"{node} did not start to move slots: {error}") from None
+        if refusals := [reply for reply in fleet.links[node].ask_all([*guard, command]) if isinstance(reply, Refused)]:
+            raise Unreachable(f"{node} did not start to move slots: {refusals[0]}")
     nodes = sorted(_nodes(moves) if method == "redis" else {node for node, _ in commands})
     ended = wait_until_idle(fleet, method, nodes, keep_lock)
     started = [migration for migration in ended if migration.name not in earlier]

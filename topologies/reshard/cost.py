@@ -33,15 +33,18 @@ KEY_BY_KEY = TransferRates(20_000, 60e6, 2_500)
 WHOLE_SLOTS = TransferRates(85_000, 150e6, 1e9)
 
 
-def estimated_seconds(moves: Sequence[Move], sizes: Mapping[int, Size], method: Method) -> float:
+def estimated_seconds(
+    moves: Sequence[Move], sizes: Mapping[int, Size], method: Method, bytes_per_second: float | None = None
+) -> float:
     """How long the moves take: as long as the busiest node needs, because nodes work side by side."""
     rates = KEY_BY_KEY if method == "keys" else WHOLE_SLOTS
+    rate = min(rates.bytes, bytes_per_second or rates.bytes)
     busiest = 0.0
     for node in {name for move in moves for name in (move.source, move.target)}:
         own = [move for move in moves if node in (move.source, move.target)]
         size = total(own, sizes)
         slots = sum(len(move.slots) for move in own)
-        busiest = max(busiest, max(size.keys / rates.keys, size.bytes / rates.bytes) + slots / rates.slots)
+        busiest = max(busiest, max(size.keys / rates.keys, size.bytes / rate) + slots / rates.slots)
     return busiest
 
 

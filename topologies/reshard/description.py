@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from topologies.byte_sizes import format_bytes
 from topologies.reshard import large_keys
 from topologies.reshard.cost import arriving_bytes
+from topologies.reshard.move_slots import MoveResult
 from topologies.reshard.proposal import Proposal
 from topologies.reshard.slot_plan import total
 
@@ -20,6 +21,15 @@ def headline(proposal: Proposal) -> str:
     return (
         f"{proposal.goal}: {proposal.slots:,} slots with {proposal.total.keys:,} keys, about "
         f"{format_bytes(proposal.total.bytes)}, move {METHODS[proposal.method]}; about {max(1, round(proposal.seconds))} s"
+    )
+
+
+def outcome(result: MoveResult) -> str:
+    """What a move has done, by the keys that were counted at its targets."""
+    changed = f" ({result.keys_before:,} before the move)" if result.keys_before != result.keys else ""
+    return (
+        f"moved {result.slots:,} slots with {result.keys:,} keys, counted at their targets{changed}, "
+        f"about {format_bytes(result.bytes)}, in {result.seconds:.1f} s"
     )
 
 

@@ -4,7 +4,8 @@ Slots move in groups. Two groups of a source overlap: while the keys of one move
 (`slot_ownership.py`). `throttle.py` keeps clients served meanwhile.
 
 Every step can be repeated, so an interrupted group is simply moved again. Of a key that is found on both sides the source's copy
-counts, because the source answers for a key as long as it has it.
+counts, because the source answers for a key as long as it has it. A source deletes only the keys that the target has accepted,
+and `keys_in_flight.py` covers the time until the target has replicated them.
 """
 
 import threading
@@ -20,6 +21,7 @@ from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
 from topologies.progress import Report
 from topologies.reshard.journal import Journal
+from topologies.reshard.keys_in_flight import InFlight, await_replicated, copies_in, gone_from, read_command, replication_id_of
 from topologies.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
 from topologies.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command, take_burst
 from topologies.reshard.slot_groups import GROUP_KEYS, alternate_targets, groups_of
@@ -92,19 +94,21 @@ class KeyMover:
         self._receiving: dict[str, threading.Semaphore] = {}
         self._waits = ClientWaits(limits)
         self._suspects: set[str] = set()
+        self._absent_replicas: set[str] = set()
         self._threads: list[threading.Thread] = []
         self.stop = threading.Event()
         self.failures: list[ToolkitError] = []
+        self.in_flight: list[InFlight] = []
 
     def start(self, moves: Sequence[Move], sizes: Mapping[int, Size], half_moved: bool = False) -> list[threading.Thread]:
         """Begin in the background; `half_moved` says that keys of these slots may be on both sides already.
 
-        When one thread fails, all stop after the group that they are moving; see `failures`.
+        When one thread fails, all stop after the group that they are moving; see `failures` and `in_flight`.
         """
         ends = {name for move in moves for name in (move.source, move.target)}
-        self._calibrate(ends)
+        self._calibrate(ends, moves)
         groups_by_source: dict[str, list[Move]] = {}
-        for group in groups_of(moves, sizes):
+        for group in groups_of(moves, sizes, self._limits.bytes_per_second):
             groups_by_source.setdefault(group.source, []).append(group)
         threads = []
         for source, groups in groups_by_source.items():
@@ -125,13 +129,13 @@ class KeyMover:
         for thread in self._threads:
             thread.join()
 
-    def _calibrate(self, nodes: Collection[str]) -> None:
+    def _calibrate(self, nodes: Collection[str], moves: Sequence[Move] = ()) -> None:
         """Calibrate the throttles to the latency of these nodes before the move."""
         usual = usual_waits(self._access, nodes)
         self._waits.set_usual(slow_wait([wait for waits in usual.values() for wait in waits]))
         for name, waits in usual.items():
             round_trip = min(waits, default=0.0)
-            self._throttles[name] = SourceThrottle(self._limits, round_trip)
+            self._throttles[name] = SourceThrottle(self._limits.of_source(name, moves), round_trip)
             self._receiving[name] = threading.Semaphore(self._limits.bursts_in_flight(round_trip))
 
     def _run(self, waiting: deque[Move], half_moved: bool) -> None:
@@ -176,10 +180,11 @@ class KeyMover:
         number = self._journal.add_half_moved(group)
         target.set_slots(group.slots, "IMPORTING", self._cluster.node_id(group.source))
         source.set_slots(group.slots, "MIGRATING", self._cluster.node_id(group.target))
-        self._migrate(source, target, batches)
+        replicas = [links[name] for name in self._cluster.replicas_of(group.target)]
+        self._migrate(source, target, replicas, batches)
         # Listed again at least once: keys may have come to an empty slot before it was marked.
         while batches := self._list(source, group):
-            self._migrate(source, target, batches)
+            self._migrate(source, target, replicas, batches)
         return number
 
     def _list(self, source: KeyLink, group: Move) -> list[KeyBatch]:
@@ -206,7 +211,7 @@ class KeyMover:
         if most and used + arriving > 0.98 * most:
             raise CheckFailed(
                 f"{target.node.name} has no room for {format_bytes(arriving)} more: {format_bytes(used)} of {format_bytes(most)} "
-                "are used. No slot was left half moved. Raise memory.maxmemory or remove data, then run resume; or run abort"
+                "are used. No slot was left half moved. Raise memory.maxmemory or remove data"
             )
 
     def _require_no_misplaced_keys(self, target: KeyLink, group: Move) -> None:
@@ -230,14 +235,16 @@ class KeyMover:
             if marked:
                 raise Unreachable(f"somebody else moves slots {shorten(marked)} of {link.node.name}")
 
-    def _migrate(self, source: KeyLink, target: KeyLink, batches: Sequence[KeyBatch]) -> None:
+    def _migrate(self, source: KeyLink, target: KeyLink, replicas: Sequence[KeyLink], batches: Sequence[KeyBatch]) -> None:
         """Send the batches in bursts; each burst blocks the source for about `stall_seconds`."""
         throttle, receiving = self._throttles[source.node.name], self._receiving[target.node.name]
         waiting = deque(batches)
         failed = 0
         while waiting:
             burst = take_burst(waiting, throttle.burst_seconds, self._most_commands)
-            commands = [migrate_command(self._access, target.node, batch) for batch in burst]
+            following = [replica for replica in replicas if replica.node.name not in self._absent_replicas]
+            reading = [read_command(burst)] if following else []
+            commands = [*reading, *(migrate_command(self._access, target.node, batch) for batch in burst)]
             with throttle.turn:
                 if pause := throttle.pause(time.perf_counter()):
                     time.sleep(pause)
@@ -248,6 +255,8 @@ class KeyMover:
                     replies = source.raw(commands, burst[0].database)
                 estimated, moved_bytes = sum(map(estimated_seconds, burst)), sum(batch.size_bytes for batch in burst)
                 blocked = throttle.record(estimated, began, time.perf_counter(), moved_bytes, self._waits.share)
+            if following:
+                self._await_replicated(source, target, following, burst, copied=worked(replies.pop(0)))
             for batch, reply in zip(burst, replies, strict=True):
                 if not isinstance(reply, Refused):
                     self._progress.add(keys=len(batch.keys), size=batch.size_bytes, stall_seconds=blocked)
@@ -258,10 +267,21 @@ class KeyMover:
                 elif "OOM" in str(reply):
                     raise CheckFailed(
                         f"{target.node.name} ran out of memory in the middle of slot {batch.slot}, which stays half moved. Raise "
-                        "memory.maxmemory or remove data, then run resume"
+                        "memory.maxmemory or remove data"
                     )
                 else:
                     raise Unreachable(f"{source.node.name} could not move keys to {target.node.name}: {reply}")
+
+    def _await_replicated(
+        self, source: KeyLink, target: KeyLink, replicas: Sequence[KeyLink], burst: Sequence[KeyBatch], copied: bytes
+    ) -> None:
+        """Wait for the target's replicas. If the target fails, add the keys that have left the source to `in_flight`."""
+        try:
+            self._absent_replicas.update(await_replicated(target, replicas))
+        except ToolkitError:
+            if keys := gone_from(source, list(copies_in(burst, copied))):
+                self.in_flight.append(InFlight(target.node.name, replication_id_of(self._cluster, target.node.name), keys))
+            raise
 
     def _probe(self, target: KeyLink) -> None:
         """Check a target after an IOERR, before sending it more. Raises Unreachable if it does not answer."""

@@ -4,8 +4,10 @@ from collections.abc import Iterable, Mapping
 from typing import Literal
 
 from topologies.errors import ToolkitError
+from topologies.health.observation import MIN_REPLICAS
 from topologies.health.slots import ClusterSlots
 from topologies.servers.node_connections import Command, Fleet, Refused
+from topologies.servers.replies import pairs
 from topologies.servers.slot_keys import Size
 
 Method = Literal["keys", "valkey", "redis"]
@@ -26,7 +28,20 @@ VALKEY_SLOT_KEYS = 300_000
 
 
 def choose_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
-    """The best method that all primaries support.
+    """The fastest method that is safe in this cluster.
+
+    Redis applies `min-replicas-to-write` to the keys that it imports, and drops those that it refuses. So slots move key by key
+    wherever that parameter is set, also while all replicas are there: one can fail in the middle of the move.
+    """
+    supported = supported_method(fleet, cluster)
+    if supported != "redis":
+        return supported
+    needed = fleet.each(lambda link: str(pairs(link.ask("CONFIG", "GET", MIN_REPLICAS))[MIN_REPLICAS]), cluster.primaries)
+    return supported if all(count == "0" for count in needed.values()) else "keys"
+
+
+def supported_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
+    """The fastest method that all primaries support.
 
     A source with Valkey logs in to the target as the user of replication and writes there. Where that user may not write, as in
     stacks of earlier releases, slots move key by key. So they do when a module has not declared that it supports this.

@@ -14,14 +14,18 @@ from topologies.health.observation import look
 from topologies.health.parameters import REQUEST_LIMITS
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.reshard import atomic_migration, large_keys
+from topologies.reshard.arrivals import Arrivals
 from topologies.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch
 from topologies.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.reshard.key_mover import KeyMover, Progress
-from topologies.reshard.method import Method, choose_method, method_for
+from topologies.reshard.keys_in_flight import InFlight, deliver, describe_missing
+from topologies.reshard.method import Method, choose_method, method_for, supported_method
 from topologies.reshard.proposal import Proposal
-from topologies.reshard.slot_contents import find_large_keys, slot_sizes
+from topologies.reshard.readiness import refusing_targets
+from topologies.reshard.slot_contents import find_large_keys
 from topologies.reshard.slot_plan import Move, moves_to, total
 from topologies.reshard.throttle import Limits
 from topologies.servers.node_connections import Fleet
@@ -43,13 +47,14 @@ NODE_TIMEOUT = "cluster-node-timeout"
 
 @dataclass(frozen=True)
 class MoveResult:
-    """What a move did."""
+    """What a move did. `keys` and `bytes` were found at the targets afterwards; `keys_before` were in these slots before."""
 
     slots: int
     keys: int
     bytes: int
     seconds: float
     longest_stall_seconds: float
+    keys_before: int = 0
 
 
 def carry_out(
@@ -63,7 +68,7 @@ def carry_out(
     with _running(access, limits, report, watch) as run:
         other = run.lock(wait=False)
         if other is not None:
-            raise CheckFailed(f"another move began in between, by {other.by}; run `resume` or `abort` first")
+            raise CheckFailed(f"another move began in between, by {other.by}")
         entry = JournalEntry(run.journal.holder, timestamp(), proposal.goal, placement, origin)
         run.journal.write(entry)
         return run.move(entry, placement, proposal)
@@ -92,7 +97,7 @@ def abort(
         elif back:
             report(f"moving slots back to where they were at {entry.since}")
         cluster = run.observe()
-        method = choose_method(run.fleet, cluster)
+        method = supported_method(run.fleet, cluster)
         if method != "keys":
             atomic_migration.cancel(run.fleet, method, cluster.primaries)
         return run.move(entry, entry.origin if entry and back else {})
@@ -106,6 +111,7 @@ class _Run:
         self.journal = journal
         self.has_lock = False
         self.is_finished = False
+        self.in_flight: list[InFlight] = []
         self._access = access
         self._limits = limits
         self._report = report
@@ -115,6 +121,7 @@ class _Run:
         self._unmarked: dict[int, str] = {}
         self._followed_before: dict[str, str] = {}
         self._migrating: Sequence[Move] = ()
+        self._arrivals = Arrivals(access)
 
     def observe(self) -> ClusterSlots:
         """The cluster now; remembers whom replicas followed, to find the successor of a primary that dies.
@@ -135,28 +142,31 @@ class _Run:
         return state.entry
 
     def move(self, entry: JournalEntry | None, placement: Mapping[int, str], proposal: Proposal | None = None) -> MoveResult:
-        """Do rounds until every slot of `placement` is in its place and none is half moved."""
+        """Do rounds until every slot of `placement` is in its place and none is half moved, then count what has arrived."""
         began = time.monotonic()
         sizes = proposal.sizes if proposal else None
         large = proposal.large_keys if proposal else None
+        is_by_keys = self._limits.needs_key_by_key or (proposal is not None and proposal.method == "keys")
         progress: Progress | None = None
         fruitless = 0
         while True:
-            cluster, method = self._prepare(proposal.method if proposal else None)
+            cluster, method = self._prepare(is_by_keys)
+            self._deliver_keys_in_flight(cluster)
             self._protect_successors(cluster, placement)
             self._exclude_moved_by_others(cluster, entry)
             half_moved, moves = self._remaining(cluster, placement)
             remaining = [slot for move in (*half_moved, *moves) for slot in move.slots]
-            sizes = sizes or slot_sizes(self._access, cluster, remaining)
+            sizes = sizes or self._arrivals.sizes(cluster, remaining)
             progress = progress or Progress(len(remaining), total((*half_moved, *moves), sizes))
+            self._arrivals.expect(cluster, (*half_moved, *moves))
             self._count_migrated(sizes, progress, set(remaining))
             progress.total_slots = progress.slots + len(remaining)
-            if not remaining:
-                self._finish(cluster, entry)
-                seconds = time.monotonic() - began
-                return MoveResult(progress.slots, progress.keys, progress.bytes, seconds, progress.longest_stall_seconds)
             before = progress.slots
             try:
+                if not remaining:
+                    count = self._arrivals.count(cluster, sizes)
+                    break
+                self._require_writable((*half_moved, *moves))
                 entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
                 if half_moved or method_for(method, remaining, sizes) == "keys":
                     large = find_large_keys(self._access, cluster, remaining) if large is None else large
@@ -164,28 +174,48 @@ class _Run:
                     entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)
                     self._move_by_keys(cluster, now, sizes, progress, bool(half_moved), node_timeout)
                 else:
+                    entry = self._guard_imports(entry, method, moves)
                     self._move_whole_slots(cluster, method, moves, sizes, progress)
             except (CheckFailed, Busy):
                 raise
             except ToolkitError as error:
                 fruitless = 0 if progress.slots > before else fruitless + 1
-                if fruitless >= FRUITLESS_ROUNDS:
+                if fruitless >= FRUITLESS_ROUNDS + len(self.in_flight):
                     raise
                 self._report(f"interrupted: {error}; looking again")
-                time.sleep(fruitless)  # servers refuse writes for a moment, for example until their replicas have answered
+                if not self.in_flight:  # servers refuse writes for a moment, for example until their replicas have answered
+                    time.sleep(fruitless)
                 self.journal.start_at(cluster.primaries)
                 large = None
+        self._finish(cluster, entry)
+        count.require_complete(self._access.inventory.stack)
+        found, seconds = count.found, time.monotonic() - began
+        return MoveResult(progress.slots, found.keys, found.bytes, seconds, progress.longest_stall_seconds, count.keys_before)
 
     # Before a round
 
-    def _prepare(self, method: Method | None) -> tuple[ClusterSlots, Method]:
-        """A cluster in which every slot is served and the servers themselves move nothing."""
+    def _prepare(self, is_by_keys: bool) -> tuple[ClusterSlots, Method]:
+        """A cluster in which every slot is served and the servers themselves move nothing, and the method for this round."""
         cluster = self._settle()
-        chosen = method or choose_method(self.fleet, cluster)
-        if chosen == "keys":
-            return cluster, chosen
-        atomic_migration.wait_until_idle(self.fleet, chosen, cluster.primaries, self._keep_lock)
-        return self._settle(), chosen
+        if (supported := supported_method(self.fleet, cluster)) != "keys":
+            atomic_migration.wait_until_idle(self.fleet, supported, cluster.primaries, self._keep_lock)
+            cluster = self._settle()
+        return cluster, "keys" if is_by_keys else choose_method(self.fleet, cluster)
+
+    def _deliver_keys_in_flight(self, cluster: ClusterSlots) -> None:
+        while self.in_flight:
+            flight = self.in_flight[0]
+            count, missing = deliver(self._access, cluster, flight)
+            if count:
+                self._report(f"{flight.target} failed before it had replicated {plural(count, 'key')}; they were sent again")
+            if missing:
+                self.in_flight[0] = replace(flight, keys=missing)
+                raise CheckFailed(f"{cluster.current_primary_for(flight.target)} lacks keys that were moved to {flight.target}")
+            del self.in_flight[0]
+
+    def _require_writable(self, moves: Sequence[Move]) -> None:
+        if refusals := refusing_targets(self.fleet, moves, self._access.inventory.stack):
+            raise Unreachable("; ".join(refusals))
 
     def _settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
@@ -289,6 +319,11 @@ class _Run:
         settings = REQUEST_LIMITS | ({NODE_TIMEOUT: str(round(needed * 1000))} if needed > timeout else {})
         return self._change_settings(entry, list(cluster.views), settings), needed
 
+    def _guard_imports(self, entry: JournalEntry, method: Method, moves: Collection[Move]) -> JournalEntry:
+        """Keep targets of Redis from dropping keys that they refuse; see `atomic_migration.py`."""
+        targets = sorted({move.target for move in moves}) if method == "redis" else []
+        return self._change_settings(entry, targets, atomic_migration.EXIT_AT_REFUSAL)
+
     def _change_settings(self, entry: JournalEntry, nodes: Sequence[str], settings: Mapping[str, str]) -> JournalEntry:
         """Set parameters of nodes. The journal gets the old values first, so that any process can restore them."""
         known = {(node, parameter) for node, parameter, _ in entry.settings}
@@ -333,6 +368,7 @@ class _Run:
                 self._watch(progress)
         finally:
             mover.end()
+            self.in_flight += mover.in_flight
         self._watch(progress)
         if mover.failures:
             raise mover.failures[0]
@@ -387,6 +423,15 @@ def _without(moves: Sequence[Move], slots: Collection[int]) -> tuple[Move, ...]:
     return tuple(move for move in left if move.slots)
 
 
+def _after_stop(run: _Run, stack: str) -> Iterator[str]:
+    """What the user of a move that has stopped must know."""
+    yield from (describe_missing(flight, stack) for flight in run.in_flight)
+    yield (
+        f"The move has stopped. When the cause is fixed, `redis-topologies reshard resume --stack {stack}` continues it; "
+        f"`redis-topologies reshard abort --stack {stack}` leaves the other slots where they are"
+    )
+
+
 @contextmanager
 def _running(access: Access, limits: Limits | None, report: Report, watch: Watch) -> Iterator[_Run]:
     nodes = access.inventory.data_nodes
@@ -394,6 +439,10 @@ def _running(access: Access, limits: Limits | None, report: Report, watch: Watch
         run = _Run(access, fleet, Journal(journal_fleet, access.inventory), limits or Limits(), report, watch)
         try:
             yield run
+        except (CheckFailed, Unreachable) as error:
+            if run.has_lock and not run.is_finished:
+                error.args = ("\n".join((str(error), *_after_stop(run, access.inventory.stack))),)
+            raise
         finally:
             if run.has_lock:
                 try:

@@ -14,6 +14,7 @@ from topologies.reshard.journal import Journal
 from topologies.reshard.method import Method, choose_method, method_for
 from topologies.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
 from topologies.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
+from topologies.reshard.throttle import Limits
 from topologies.servers.node_connections import Fleet
 from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
@@ -46,11 +47,15 @@ class Proposal:
         return sum(len(move.slots) for move in self.moves)
 
     @property
+    def owners_afterwards(self) -> frozenset[str]:
+        """Primaries that own slots after the move."""
+        target_of = {slot: move.target for move in self.moves for slot in move.slots}
+        return frozenset(target_of.get(slot, owner) for slot, owner in self.owners.items())
+
+    @property
     def emptied(self) -> tuple[str, ...]:
         """Primaries that give their last slot away."""
-        target_of = {slot: move.target for move in self.moves for slot in move.slots}
-        owners_afterwards = {target_of.get(slot, owner) for slot, owner in self.owners.items()}
-        return tuple(sorted(set(self.owners.values()) - owners_afterwards))
+        return tuple(sorted(set(self.owners.values()) - self.owners_afterwards))
 
 
 def weights_for(cluster: ClusterSlots, declared: Mapping[str, float]) -> dict[str, float]:
@@ -80,6 +85,7 @@ def propose(
     placement: Mapping[int, str] | None = None,
     method: Method | None = None,
     joining: Mapping[str, Headroom] | None = None,
+    limits: Limits | None = None,
 ) -> Proposal:
     """The plan for a goal; nothing is changed.
 
@@ -87,13 +93,13 @@ def propose(
     they use from the start: a preview of new shards, which cannot be carried out before they are there. Raises Unfinished while a
     move is under way or slots are half moved.
     """
-    inventory = access.inventory
+    inventory, limits = access.inventory, limits or Limits()
     with Fleet(access, inventory.data_nodes) as fleet:
         cluster = cluster_slots(look(fleet, inventory), inventory)
         cluster.observation.require_open("moving slots")
         require_all_slots(cluster)
         _refuse_unfinished(Journal(fleet, inventory), cluster)
-        chosen = method or choose_method(fleet, cluster)
+        chosen: Method = "keys" if limits.needs_key_by_key else method or choose_method(fleet, cluster)
     sizes = slot_sizes(access, cluster, cluster.owners) if measure != "slots" else {}
     if placement is not None:
         moves, goal = moves_to(cluster.owners, placement), "the given placement"
@@ -113,7 +119,7 @@ def propose(
         sizes=sizes,
         large_keys=large,
         memory=memory,
-        seconds=estimated_seconds(moves, sizes, chosen),
+        seconds=estimated_seconds(moves, sizes, chosen, limits.bytes_per_second),
         problems=(*memory_problems(moves, sizes, memory, large), *large_keys.problems(large)),
     )
 
@@ -132,7 +138,8 @@ def _refuse_unfinished(journal: Journal, cluster: ClusterSlots) -> None:
     if entry is not None:
         raise Unfinished(
             f"a move of slots in stack {stack}, started at {entry.since} by {entry.by}, has not ended. Run "
-            f"`redis-topologies reshard resume --stack {stack}` to continue it, or `abort` to leave slots where they are"
+            f"`redis-topologies reshard resume --stack {stack}` to continue it, or "
+            f"`redis-topologies reshard abort --stack {stack}` to leave slots where they are"
         )
     if cluster.open_marks:
         slots = shorten(slot for _, slot in cluster.open_marks)

@@ -9,16 +9,18 @@ from topologies.servers.slot_keys import Size
 GROUP_SLOTS = 256
 GROUP_KEYS = 8000
 GROUP_BYTES = 32_000_000
+GROUP_SECONDS = 2
 
 
-def groups_of(moves: Sequence[Move], sizes: Mapping[int, Size]) -> Iterator[Move]:
-    """Moves in groups that are half moved together, small enough for that to last a moment only."""
+def groups_of(moves: Sequence[Move], sizes: Mapping[int, Size], bytes_per_second: float | None = None) -> Iterator[Move]:
+    """Moves in groups that are half moved together, small enough for that to last a moment only, also at a limited rate."""
+    most_bytes = min(GROUP_BYTES, bytes_per_second * GROUP_SECONDS) if bytes_per_second else GROUP_BYTES
     for move in moves:
         group: list[int] = []
         held = Size()
         for slot in move.slots:
             size = sizes.get(slot, Size())
-            is_full = held.keys + size.keys > GROUP_KEYS or held.bytes + size.bytes > GROUP_BYTES or len(group) >= GROUP_SLOTS
+            is_full = held.keys + size.keys > GROUP_KEYS or held.bytes + size.bytes > most_bytes or len(group) >= GROUP_SLOTS
             if group and is_full:
                 yield Move(move.source, move.target, tuple(group))
                 group, held = [], Size()

@@ -1,11 +1,13 @@
-"""Gives slots whose keys have moved to their new owner, so that they are served whichever node dies meanwhile.
+"""Changes the owner of slots whose keys have moved, in an order that survives the death of any node.
 
-The target claims the slots first, because its claim is what lasts. Then the replicas of both ends have to hear of it: a replica
-that is promoted earlier would not claim the slots, and nobody would serve them. Then the source is told, which serves the slots
-until that moment, and at last everybody else.
+1. The target claims the slots. Its claim has the highest epoch, so it overrules what other nodes remember.
+2. The replicas of the source and of the target learn the new owner. If the target's replica were promoted without knowing of
+   the claim, nobody would serve the slots.
+3. The source is told. Until then it redirects clients to the target.
+4. The other primaries are told.
 
-A replica of the source that is elected without knowing of the claim has a higher epoch and takes the slots back, and the target
-then deletes their keys. So nothing is claimed during a switchover, and a claim is sent to all nodes at once.
+If a replica of the source is elected before it knows of the claim, it takes the slots back with its newer epoch, and the target
+deletes their keys. To keep that window short, nothing is claimed during a switchover, and the claim goes to all nodes at once.
 """
 
 from collections.abc import Mapping, Sequence
@@ -31,7 +33,7 @@ REPLICA_POLL_SECONDS = 0.005
 def assign(access: Access, cluster: ClusterSlots, links: Mapping[str, SlotLink], move: Move) -> None:
     """Give the slots of `move` to its target.
 
-    Raises Unreachable unless the source is seen to be empty: no slot changes hands without that.
+    Raises Unreachable if the source still holds keys of these slots, or if either node is no longer primary.
     """
     source, target, owner = links[move.source], links[move.target], cluster.node_id(move.target)
     _require_empty(source, move.slots)
@@ -54,7 +56,7 @@ def assign(access: Access, cluster: ClusterSlots, links: Mapping[str, SlotLink],
 
 
 def _require_empty(source: KeyLink, slots: Sequence[int]) -> None:
-    """Raise Unreachable, so that the mover looks again, unless the source holds no key of the slots.
+    """Raise Unreachable, which starts another round, if the source still holds keys of the slots.
 
     A server deletes the keys of a slot as soon as it hears of another owner.
     """
@@ -73,7 +75,7 @@ def _require_primary(link: KeyLink) -> None:
 
 
 def _tell(link: SlotLink, slots: Sequence[int], owner: str) -> None:
-    """Tell a primary that takes no part what it has not heard yet; one that does not answer hears of it from the target."""
+    """Tell an uninvolved primary the new owner. If it does not answer, it learns the owner through gossip later."""
     with suppress(ToolkitError):
         link.set_slots(_unknown_slots(link, slots, owner), "NODE", owner)
 
@@ -105,7 +107,7 @@ def _wait_until_known(replica: KeyLink, slots: Sequence[int], owner: str) -> Non
 
 
 def _unknown_slots(link: KeyLink, slots: Sequence[int], owner: str) -> list[int]:
-    """The slots that a node does not count to `owner` yet; none if it does not know that node, because it cannot then."""
+    """The slots that a node does not assign to `owner` yet. Empty if it does not know `owner`, since waiting would not help."""
     answer: Any = link.ask("CLUSTER", "NODES")
     line = next((node for node in cluster_nodes(answer.decode()) if node.node_id == owner), None)
     return sorted(set(slots).difference(slots_in(line.slots))) if line else []

@@ -12,10 +12,11 @@ import threading
 from collections import deque
 from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from topologies import real_time as time
 from topologies.errors import ToolkitError
+from topologies.reshard.slot_plan import Move
 from topologies.servers.key_connection import KeyLink
 from topologies.stack.inventory import Access
 
@@ -37,11 +38,24 @@ SWITCH_SECONDS = 0.0005
 class Limits:
     """`stall_seconds`: how long a node may be busy with moving before it serves clients again; a single key may take longer.
 
-    `bytes_per_second`: the most that one source sends, in bytes of memory; None for no limit.
+    `bytes_per_second`: the most that one node gives or takes, in bytes of memory; None for no limit.
+    `insists_on_keys`: move key by key even without a rate, for example so that `stall_seconds` applies.
     """
 
     stall_seconds: float = 0.002
     bytes_per_second: float | None = None
+    insists_on_keys: bool = False
+
+    @property
+    def needs_key_by_key(self) -> bool:
+        """The servers' own migration of whole slots obeys no limit."""
+        return self.insists_on_keys or self.bytes_per_second is not None
+
+    def of_source(self, source: str, moves: Collection[Move]) -> "Limits":
+        """The limits of one source. Sources that send to the same target share its rate."""
+        targets = {move.target for move in moves if move.source == source}
+        senders = max((len({move.source for move in moves if move.target == target}) for target in targets), default=1)
+        return replace(self, bytes_per_second=self.bytes_per_second / senders) if self.bytes_per_second else self
 
     def bursts_in_flight(self, round_trip_seconds: float) -> int:
         """How many bursts may be in flight: one, plus as many as fit in the round-trip time.

@@ -102,7 +102,7 @@ def test_clients_read_and_write_on_while_slots_move(access: Access, stack: Stack
     reader = threading.Thread(target=read, daemon=True)
     with Load(access, "writer", writers=2) as load:
         reader.start()
-        stack.script("reshard", "--weights", "1=0").ok().says("node-", "none is open")
+        stack.script("reshard", "--weights", "1=0", "--without-failover").ok().says("node-", "none is open")
         stack.script("reshard").ok().says("equal shares of slots")
         stop.set()
         reader.join(10)
@@ -120,7 +120,7 @@ class Mover:
         self.access = access
         self.said: list[str] = []
         self.error: ToolkitError | None = None
-        self._thread = threading.Thread(target=self._go, args=(propose(access, weights), limits), daemon=True)
+        self._thread = threading.Thread(target=self._go, args=(propose(access, weights, limits=limits), limits), daemon=True)
 
     def _go(self, proposal: Proposal, limits: Limits) -> None:
         try:
@@ -236,7 +236,7 @@ def test_a_target_without_memory_is_refused_in_the_plan_or_stops_the_move_in_ord
     ledger = fill(access, "full", KEYS)
     live = look(access)
     source, *targets = live.primaries
-    proposal = propose(access, {source: 0.0})
+    proposal = propose(access, {source: 0.0}, method="keys")
     with Fleet(access, access.inventory.data_nodes) as fleet:
         for name in targets:
             fleet.links[name].ask("CONFIG", "SET", "maxmemory", memory_headroom(live)[name].used + 100_000)
@@ -259,7 +259,7 @@ def test_a_large_key_is_announced_and_moved_whole(access: Access) -> None:
     client.rpush("large", *["x" * 1000] * 3000)
     said: list[str] = []
     source = look(access).owners[key_slot(b"large")]
-    carry_out(access, propose(access, {source: 0.0}), report=said.append)
+    carry_out(access, propose(access, {source: 0.0}, method="keys"), report=said.append)
     assert any("'large'" in line and "answers nobody for about" in line for line in said)
     assert client.llen("large") == 3000
     client.delete("large")

@@ -134,7 +134,7 @@ def test_keys_that_come_to_an_empty_slot_before_it_is_marked_are_moved(monkeypat
             there.append(KeyBatch(7, 0, 100, (b"session",)))  # a client that was served between the first look and the mark
         marked.append(state)
 
-    def carry(_source: Any, _target: Any, calls: list[KeyBatch]) -> None:
+    def carry(_source: Any, _target: Any, _replicas: Any, calls: list[KeyBatch]) -> None:
         carried.extend(calls)
         there[:] = [call for call in there if call not in calls]
 
@@ -145,6 +145,11 @@ def test_keys_that_come_to_an_empty_slot_before_it_is_marked_are_moved(monkeypat
     monkeypatch.setattr(rig.mover, "_migrate", carry)
     monkeypatch.setattr(rig.notes, "add_half_moved", lambda _group: 1, raising=False)
     link: Any = SimpleNamespace(ensure_ours=lambda: None, set_slots=mark)
-    assert rig.mover._move({"node-1-1": link, "node-2-1": link}, Move("node-1-1", "node-2-1", (7,)), half_moved=True) == 1
+    assert (
+        rig.mover._move(
+            dict.fromkeys(("node-1-1", "node-2-1", "node-2-2"), link), Move("node-1-1", "node-2-1", (7,)), half_moved=True
+        )
+        == 1
+    )
     assert marked == ["IMPORTING", "MIGRATING"]
     assert [call.keys for call in carried] == [(b"session",)]

@@ -7,8 +7,10 @@ from typing import Any
 import pytest
 
 from tests.unit.cluster_views import formed, refresh, seen
-from topologies.errors import Busy, Unreachable
+from topologies.errors import Busy, Undetermined, Unreachable
+from topologies.reshard import arrivals as arrivals_module
 from topologies.reshard import move_slots as module
+from topologies.reshard.description import outcome
 from topologies.reshard.move_slots import _Run
 from topologies.reshard.slot_plan import Move
 from topologies.reshard.throttle import Limits
@@ -56,6 +58,34 @@ def test_no_slot_moves_while_the_stack_is_closed_for_a_restore(monkeypatch: pyte
         run_with(Journal()).observe()
 
 
+def moved(monkeypatch, found: int, is_target_restarted: bool):
+    """The result of a move of one slot with 10 keys, of which `found` are at the target afterwards."""
+    cluster, counts, ids = formed(), [10, found], ["first"]
+
+    def migrate(*_):
+        cluster.members["node-1-1"].slots, cluster.members["node-2-1"].slots = ((1, 5460),), ((0, 0), (5461, 10921))
+        refresh(cluster)
+        ids.extend(["second"] * is_target_restarted)
+
+    run = run_with(SimpleNamespace(half_moved=(), holder="test"))
+    monkeypatch.setattr(run, "_prepare", lambda _: (seen(cluster), "valkey"))
+    monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(counts.pop(0), 100)})
+    monkeypatch.setattr(arrivals_module, "replication_id_of", lambda *_: ids[-1])
+    monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
+    monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
+    return run.move(None, {0: "node-2-1"})
+
+
+def test_a_move_reports_the_keys_that_it_finds_at_the_target(monkeypatch):
+    assert "with 7 keys, counted at their targets (10 before the move)" in outcome(moved(monkeypatch, 7, False))
+
+
+def test_fewer_keys_at_a_target_that_has_failed_are_no_success(monkeypatch):
+    assert moved(monkeypatch, 10, True).keys == 10
+    with pytest.raises(Undetermined, match="hold 7 keys where they held 10, and node-2-1 failed"):
+        moved(monkeypatch, 7, True)
+
+
 def test_slots_that_somebody_else_moves_are_left_out() -> None:
     run = run_with(Journal())
     run._moved_by_others = {SLOT_COUNT - 1}
@@ -78,7 +108,8 @@ def test_slots_count_once_when_the_servers_go_on_after_an_interruption(monkeypat
 
     run = run_with(SimpleNamespace(half_moved=(), holder="test", start_at=lambda _: None))
     monkeypatch.setattr(run, "_prepare", lambda _: (seen(cluster), "valkey"))
-    monkeypatch.setattr(module, "slot_sizes", lambda *_: {0: Size(10, 100), 1: Size(20, 200)})
+    monkeypatch.setattr(arrivals_module, "slot_sizes", lambda *_: {0: Size(10, 100), 1: Size(20, 200)})
+    monkeypatch.setattr(module, "refusing_targets", lambda *_: ())
     monkeypatch.setattr(module.atomic_migration, "migrate", migrate)
     monkeypatch.setattr(module.time, "sleep", lambda _: None)
     result = run.move(None, {0: "node-2-1", 1: "node-2-1"})

@@ -1,0 +1,175 @@
+"""A target that refuses writes or fails, before or in the middle of a move, costs no key; limits hold on every engine."""
+
+import json
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from redis.crc import key_slot
+
+from tests.live.ledger import fill, wait_until_durable
+from tests.live.movers import assert_whole, look, stored
+from tests.live.sandboxes import running_stack
+from tests.waiting import wait_until
+from topologies.errors import ExitCode, ToolkitError
+from topologies.health.observation import observe
+from topologies.health.problems import shape_problems
+from topologies.reshard import key_mover
+from topologies.reshard.move_slots import carry_out, resume
+from topologies.reshard.proposal import propose
+from topologies.servers.node_connections import Fleet
+
+pytestmark = pytest.mark.live
+
+ENGINES = [
+    pytest.param({"name": "redis", "version": "8.8"}, id="redis", marks=pytest.mark.release),
+    pytest.param({"name": "valkey", "version": "9.1"}, id="valkey", marks=pytest.mark.full),
+]
+SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "cluster": {"node_timeout_seconds": 2}}
+KEYS = 20_000
+SLOTS = 200
+NEEDED = "min-replicas-to-write"
+
+
+@pytest.fixture(scope="module", params=ENGINES)
+def stack(request, tmp_path_factory, pytestconfig):
+    with running_stack("target", {**SPEC, "engine": request.param}, tmp_path_factory.mktemp("target"), pytestconfig) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def keys(access):
+    return {key.encode() for key in fill(access, "key", KEYS).acknowledged}
+
+
+@pytest.fixture
+def ends(stack, access, keys):
+    """A source and a target in a healthy cluster. Afterwards, every key must be there."""
+    stack.wait_healthy(access, 60)
+    wait_until_durable(access)
+    yield look(access).primaries[:2]
+    assert keys - set(stored(access, assert_whole(access))) == set()
+
+
+def ask(access, name, *command):
+    with Fleet(access, [access.inventory.node(name)]) as fleet:
+        return fleet.links[name].ask(*command)
+
+
+@contextmanager
+def parameter(access, names, name, value) -> Iterator[None]:
+    """Set a parameter of running nodes for a while."""
+    _, before = ask(access, names[0], "CONFIG", "GET", name)
+    for node in names:
+        ask(access, node, "CONFIG", "SET", name, value)
+    try:
+        yield
+    finally:
+        wait_until("the nodes", lambda: ", ".join(set(names) - look(access).views.keys()), 60)
+        for node in names:
+            ask(access, node, "CONFIG", "SET", name, before)
+
+
+def await_working_nodes(access):
+    wait_until("the nodes", lambda: "; ".join(one.text for one in shape_problems(observe(access), access.inventory)), 30)
+
+
+def plan(access, source, target, **options):
+    return propose(access, placement=dict.fromkeys(look(access).slots_of(source)[-SLOTS:], target), **options)
+
+
+def test_a_target_that_lacks_replicas_gets_no_slot_until_it_has_them(stack, access, ends):
+    source, target = ends
+    before = look(access).owners
+    with parameter(access, [target], NEEDED, 2):
+        stack.script("reshard", "--weights", f"{target}=1.05").failed(ExitCode.MISSED).says(f"{target} refuses writes")
+    assert look(access).owners == before
+    with parameter(access, [target], NEEDED, 1):
+        proposal = plan(access, source, target)
+        assert proposal.method != "redis"
+        assert carry_out(access, proposal).keys == proposal.total.keys > 0
+
+
+@pytest.mark.parametrize(
+    "refusal", [(NEEDED, 2), pytest.param(("maxmemory", 1), marks=pytest.mark.full)], ids=lambda pair: pair[0]
+)
+def test_a_target_that_begins_to_refuse_writes_during_an_atomic_migration_loses_nothing(stack, access, ends, refusal):
+    source, target = ends
+    proposal, held = plan(access, source, target), ask(access, target, "DBSIZE")
+    assert proposal.method != "keys"
+    is_redis = proposal.method == "redis"
+    question = ("CLUSTER", "MIGRATION", "STATUS", "ALL") if is_redis else ("CLUSTER", "GETSLOTMIGRATIONS")
+    earlier = len(ask(access, target, *question))
+    with parameter(access, [source], "rdb-key-save-delay", 10_000), ThreadPoolExecutor() as pool:
+        move = pool.submit(carry_out, access, proposal)
+        wait_until("the import", lambda: "" if len(ask(access, target, *question)) > earlier else "none", 30, poll_seconds=0.01)
+        assert ask(access, target, "DBSIZE") < held + proposal.total.keys, "the move was over before the refusal"
+        with parameter(access, [target], *refusal):
+            error = move.exception()
+    assert error is None or (isinstance(error, ToolkitError) and "reshard resume --stack" in str(error))
+    stack.script("reshard", "resume").ok()
+    assert {look(access).owners[slot] for slot in proposal.moves[0].slots} == {look(access).current_primary_for(target)}
+
+
+def test_keys_that_a_dying_target_has_not_replicated_reach_its_successor(stack, access, ends, monkeypatch):
+    """The successor has no replica and requires one, as after every failover with `min_replicas_to_write: 1`."""
+    source, target = ends
+    (successor,) = look(access).replicas_of(target)
+    migrate, replicated, is_dead = key_mover.migrate_command, key_mover.await_replicated, False
+
+    def cut_off_replica(*arguments):
+        if not is_dead:
+            ask(access, target, "ACL", "SETUSER", "replication", "off")
+            ask(access, target, "CLIENT", "KILL", "TYPE", "replica")
+        return migrate(*arguments)
+
+    def kill_target(*arguments):
+        nonlocal is_dead
+        if not is_dead:
+            is_dead = True
+            stack.container(target).kill()
+            wait_until(f"the end of {target}", lambda: "it runs" if target in look(access).views else "", 30)
+        return replicated(*arguments)
+
+    monkeypatch.setattr(key_mover, "migrate_command", cut_off_replica)
+    monkeypatch.setattr(key_mover, "await_replicated", kill_target)
+    said = []
+    with parameter(access, [successor], NEEDED, 1):
+        with pytest.raises(ToolkitError, match="NOREPLICAS"):
+            carry_out(access, plan(access, source, target, method="keys"), report=said.append)
+        assert ask(access, successor, "CONFIG", "GET", NEEDED)[1] == "1"
+    assert any("they were sent again" in line for line in said), said
+    stack.container(target).start()
+    resume(access)
+
+
+def test_a_rate_limit_holds_where_the_servers_could_move_whole_slots(stack, access, ends):
+    (source, target), live = ends, look(access)
+    slot = max(live.slots_of(source))
+    tag = next(f"{{{number}}}" for number in range(10**6) if key_slot(b"%d" % number) == slot)
+    for number in range(8):
+        ask(access, source, "SET", f"{tag}:{number}", "x" * 100_000)
+    weights = {name: len(live.slots_of(name)) for name in live.primaries}
+    weights |= {source: weights[source] - 1, target: weights[target] + 1}
+    shares = ",".join(f"{name}={weight}" for name, weight in weights.items())
+    found = json.loads(stack.script("reshard", "--weights", shares, "--rate-mb", "0.2", "--json").ok().output)
+    assert found["plan"]["way"] == "keys"
+    assert found["done"]["keys"] == found["plan"]["keys"] >= 8
+    assert found["done"]["seconds"] >= 700_000 / 200_000  # the last key is not waited for
+
+
+@pytest.mark.usefixtures("ends")
+def test_a_move_that_ends_failover_needs_consent_and_is_a_problem_until_it_is_undone(stack, access):
+    stack.script("reshard", "--weights", "3=0").failed(ExitCode.MISSED).says("only 2 shards", "--without-failover")
+    assert len(set(look(access).owners.values())) == 3
+    stack.script("reshard", "--weights", "3=0", "--without-failover").ok()
+    await_working_nodes(access)
+    (problem,) = json.loads(stack.script("status", "--json").failed(ExitCode.MISSED).output)["problems"]
+    assert (problem["kind"], problem["remedy"]) == ("too_few_voters", f"redis-topologies reshard --stack {stack.name}")
+    live = look(access)
+    for name in live.shard_of["node-3-1"].replicas + live.shard_of["node-3-1"].primaries:  # as `redis-cli` leaves such a shard
+        ask(access, name, "CLUSTER", "REPLICATE", live.node_id(live.owners[0]))
+    await_working_nodes(access)
+    stack.script("reshard").ok().says("becomes the primary of shard 3 again")
+    stack.wait_healthy(access, 30)

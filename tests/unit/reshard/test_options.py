@@ -1,0 +1,35 @@
+"""Every option of `reshard` has an effect, or is refused."""
+
+import pytest
+from typer.testing import CliRunner
+
+from topologies.commands.reshard import app, limits
+from topologies.errors import UsageError
+from topologies.reshard.cost import estimated_seconds
+from topologies.reshard.slot_groups import groups_of
+from topologies.reshard.slot_plan import Move
+from topologies.reshard.throttle import Limits
+from topologies.servers.slot_keys import Size
+
+MOVE = Move("a", "x", tuple(range(100)))
+SIZES = dict.fromkeys(MOVE.slots, Size(1, 100_000))
+
+
+def test_a_limit_makes_slots_move_key_by_key():
+    assert [limits(*given).needs_key_by_key for given in ((None, None), (2, None), (None, 0.2))] == [False, True, True]
+
+
+def test_sources_share_the_rate_of_their_target():
+    moves = [MOVE, Move("b", "x", (100,)), Move("c", "y", (101,))]
+    assert [Limits(bytes_per_second=10).of_source(name, moves).bytes_per_second for name in "abc"] == [5, 5, 10]
+
+
+def test_a_rate_shows_in_the_estimate_and_keeps_slots_half_moved_no_longer():
+    assert estimated_seconds([MOVE], SIZES, "keys", 200_000) == pytest.approx(50, abs=1)
+    assert {len(group.slots) for group in groups_of([MOVE], SIZES, 200_000)} == {4}
+
+
+@pytest.mark.parametrize("option", [["--dry-run"], ["--rate-mb", "1"], ["--weights", "1=2"], ["--way", "keys"]])
+def test_an_option_before_a_subcommand_is_not_ignored(option):
+    with pytest.raises(UsageError, match=f"{option[0]} before `resume` would have no effect"):
+        CliRunner().invoke(app, [*option, "resume"], catch_exceptions=False)

@@ -1,0 +1,52 @@
+"""Gives a primary back to shards whose nodes have all become replicas of other shards.
+
+The cluster does that to a primary that gives its last slot away, for example through `redis-cli --cluster rebalance`.
+"""
+
+from topologies.converge.converge import reach_shape
+from topologies.converge.return_to_shards import return_spare_replicas
+from topologies.errors import CheckFailed
+from topologies.health.observation import Observation, look
+from topologies.health.problems import shape_problems
+from topologies.health.shards import live_shard_of, live_shards
+from topologies.progress import Report
+from topologies.servers.node_connections import Fleet
+from topologies.stack.inventory import Access, Inventory
+
+
+def dissolved_shards(observation: Observation, inventory: Inventory) -> tuple[int, ...]:
+    """The numbers of the shards that have no node now. Pure."""
+    return tuple(number for number, shard in live_shards(observation, inventory).items() if not shard.nodes)
+
+
+def spare_replica(observation: Observation, inventory: Inventory, shard: int) -> str | None:
+    """A replica that was made for `shard`, and that its present shard can do without. Pure."""
+    for node in inventory.data_nodes:
+        replicas = live_shard_of(observation, inventory, node.name).replicas
+        if node.shard == shard and node.name in replicas and len(replicas) > inventory.replicas:
+            return node.name
+    return None
+
+
+def refound_shards(access: Access, report: Report) -> None:
+    """Make a spare replica the primary of each dissolved shard, without slots. Raises CheckFailed unless all nodes work."""
+    inventory = access.inventory
+    with Fleet(access) as fleet:
+        observation = look(fleet, inventory)
+        for shard in dissolved_shards(observation, inventory):
+            if problems := shape_problems(observation, inventory):
+                raise CheckFailed(
+                    f"shard {shard} gets a primary again only while all nodes work, but {problems[0].text}; run "
+                    f"`redis-topologies up --stack {inventory.stack}` first"
+                )
+            if (name := spare_replica(observation, inventory, shard)) is None:
+                raise CheckFailed(
+                    f"shard {shard} has no node, and none of its own is spare; "
+                    f"`redis-topologies hosts spread --stack {inventory.stack}` returns replicas to their shards"
+                )
+            report(f"{name}, a spare replica, becomes the primary of shard {shard} again")
+            fleet.links[name].ensure_ours()
+            fleet.links[name].ask("CLUSTER", "RESET", "HARD")  # a soft reset would keep the id of the shard that it leaves
+            _, observation = reach_shape(fleet, access, report)
+            return_spare_replicas(access, observation, report)
+            observation = look(fleet, inventory)

@@ -1,0 +1,65 @@
+"""Counts what a move has brought to its targets, instead of trusting the plan or a server's "completed"."""
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+
+from redis.crc import key_slot
+
+from topologies.errors import Undetermined
+from topologies.health.slots import ClusterSlots
+from topologies.reshard.keys_in_flight import replication_id_of
+from topologies.reshard.lease import KEY
+from topologies.reshard.slot_contents import slot_sizes
+from topologies.reshard.slot_plan import NOTHING, Move
+from topologies.servers.slot_keys import Size
+from topologies.stack.inventory import Access
+
+JOURNAL_SLOT = key_slot(KEY.encode())
+
+
+@dataclass(frozen=True)
+class Count:
+    """What the moved slots hold afterwards, how many keys they held before, and the targets that failed in between."""
+
+    found: Size
+    keys_before: int
+    failed_targets: tuple[str, ...]
+
+    def require_complete(self, stack: str) -> None:
+        """Raise Undetermined when keys are missing and a target has failed. Otherwise they have expired or were deleted."""
+        if self.found.keys < self.keys_before and self.failed_targets:
+            raise Undetermined(
+                f"all slots are in place, but they hold {self.found.keys:,} keys where they held {self.keys_before:,}, and "
+                f"{', '.join(self.failed_targets)} failed or was replaced while it received them. Unless those keys expired or "
+                f"were deleted meanwhile, only its files have them: `redis-topologies up --stack {stack}` starts it and keeps "
+                f"these files, and `redis-topologies status --stack {stack}` then says how to get keys back from them"
+            )
+
+
+class Arrivals:
+    """Remembers which slots a run moves, and to which servers."""
+
+    def __init__(self, access: Access) -> None:
+        self._access = access
+        self._slots: set[int] = set()
+        self._replication_ids: dict[str, str] = {}
+
+    def expect(self, cluster: ClusterSlots, moves: Iterable[Move]) -> None:
+        for move in moves:
+            self._slots.update(move.slots)
+            self._replication_ids.setdefault(move.target, replication_id_of(cluster, move.target))
+
+    def sizes(self, cluster: ClusterSlots, slots: Collection[int]) -> dict[int, Size]:
+        """What the owners of slots hold in them now, without the key of the journal. The caller holds the journal's lock."""
+        sizes = slot_sizes(self._access, cluster, slots)
+        if (own := sizes.get(JOURNAL_SLOT)) and own.keys:
+            sizes[JOURNAL_SLOT] = Size(own.keys - 1, own.bytes * (own.keys - 1) // own.keys)
+        return sizes
+
+    def count(self, cluster: ClusterSlots, before: Mapping[int, Size]) -> Count:
+        """Ask the present owners of all expected slots."""
+        return Count(
+            found=sum(self.sizes(cluster, self._slots).values(), NOTHING),
+            keys_before=sum(before.get(slot, NOTHING).keys for slot in self._slots),
+            failed_targets=tuple(name for name, was in self._replication_ids.items() if replication_id_of(cluster, name) != was),
+        )

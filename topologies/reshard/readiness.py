@@ -1,0 +1,27 @@
+"""Whether the targets of a move take writes now.
+
+This only spares a move that would stop at once. Keys are safe without it, because a target can begin to refuse at any time.
+"""
+
+from collections.abc import Iterable
+
+from topologies.reshard.slot_plan import Move
+from topologies.servers.node_connections import Fleet, Refused
+
+WRITE_NOTHING = "#!lua flags=allow-oom\nreturn 1"
+"""A server treats this script as a write. Memory is judged by `cost.py`."""
+
+
+def refusing_targets(fleet: Fleet, moves: Iterable[Move], stack: str) -> tuple[str, ...]:
+    """One sentence for each target that refuses writes, with the way out. Raises Unreachable."""
+    answers = {name: fleet.links[name].ask_all([("EVAL", WRITE_NOTHING, 0)])[0] for name in sorted({m.target for m in moves})}
+    return tuple(
+        f"{name} refuses writes ({str(answer).rstrip('.')}); "
+        + (
+            f"`redis-topologies up --stack {stack}` brings its replicas back"
+            if str(answer).startswith("NOREPLICAS")
+            else f"`redis-topologies status --stack {stack}` says why"
+        )
+        for name, answer in answers.items()
+        if isinstance(answer, Refused)
+    )
