@@ -1,6 +1,9 @@
-"""Segments of a point-in-time archive: each holds what was new when it was stored. Pure.
+"""Decides which segments of a point-in-time archive to merge, to remove, and to read for a restore. Pure.
 
-The newest segment contains the index of the archive. Small segments are merged into larger ones, so that there are never many.
+Each upload stores one numbered segment, with the bytes that were appended to the nodes' append-only files since the last upload.
+The newest segment also holds the index of the whole archive. Consecutive segments are merged into larger ones to keep their
+number small. As in Redis, a "base" is the snapshot with which an append-only file begins, and "increments" are the files of
+commands that follow it.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -11,12 +14,15 @@ from topologies.backup.point_in_time.restore_plan import NodeArchive, NodeRestor
 
 FANOUT = 32
 LEVELS = 2
-"""So many segments of one level become one of the next. With one every 2 s they cover a minute, then half an hour."""
+"""FANOUT segments of one level are merged into one of the next level, up to level LEVELS.
+
+With an upload every 2 s, a segment of level 1 covers about a minute, and one of level 2 about half an hour.
+"""
 
 
 @dataclass(frozen=True)
 class Piece:
-    """A part of a file; `name` is its path below the archive's folder."""
+    """A range of bytes of a file. `name` is the file's path, relative to the archive's folder."""
 
     name: str
     offset: int
@@ -25,7 +31,7 @@ class Piece:
 
 @dataclass(frozen=True)
 class Segment:
-    """An entry of the repository that holds what the segments `first` to `last` held."""
+    """The repository's entry for the uploads numbered `first` to `last`. The two are equal unless it was merged."""
 
     entry: str
     first: int
@@ -41,7 +47,7 @@ class Segment:
 
 @dataclass(frozen=True)
 class StoredFile:
-    """How many bytes of a file are in the repository, and in which segments."""
+    """The number of bytes of a file that are stored, and the first and last upload that contain a part of it."""
 
     size: int
     first: int
@@ -50,7 +56,7 @@ class StoredFile:
 
 @dataclass(frozen=True)
 class ArchiveIndex:
-    """The content of the repository up to segment `sequence`: `archives` by folder, `files` (increments) by path."""
+    """What the repository holds after upload `sequence`. `archives` are keyed by folder, and `files` (increments) by path."""
 
     sequence: int = 0
     archives: Mapping[str, NodeArchive] = field(default_factory=dict)
@@ -71,12 +77,12 @@ class ArchiveIndex:
 
 
 def bases_of(archives: Iterable[NodeArchive]) -> set[str]:
-    """Paths of all bases."""
+    """Return the paths of the base files of these archives."""
     return {f"{archive.folder}/{base.name}" for archive in archives for base in archive.bases}
 
 
 def with_history(now: NodeArchive, before: NodeArchive | None) -> NodeArchive:
-    """An archive together with files that were removed from the volume after they had been stored."""
+    """Add to a node's archive the files that were stored earlier and have since been removed from its volume."""
     if before is None:
         return now
     bases = {one.name: one for one in (*before.bases, *now.bases)}
@@ -90,7 +96,7 @@ def with_history(now: NodeArchive, before: NodeArchive | None) -> NodeArchive:
 
 
 def retained(catalogue: ArchiveIndex, since: float) -> ArchiveIndex:
-    """The index without what is not needed to restore any second from `since` on."""
+    """Return the index with only the files that are needed to restore the seconds from `since` (Unix time) on."""
     newest = {archive.node: archive.folder for archive in sorted(catalogue.archives.values(), key=lambda one: one.covered)}
     kept = {}
     for folder, archive in catalogue.archives.items():
@@ -108,7 +114,7 @@ def retained(catalogue: ArchiveIndex, since: float) -> ArchiveIndex:
 
 
 def redundant_segments(segments: Sequence[Segment]) -> list[Segment]:
-    """Segments whose content another one holds too; of those with the same content all but the last."""
+    """Return the segments that another segment contains. Of identical segments, the last one is kept."""
 
     def is_outdone(place: int, one: Segment) -> bool:
         return any(
@@ -123,7 +129,7 @@ def redundant_segments(segments: Sequence[Segment]) -> list[Segment]:
 
 
 def removable_segments(segments: Sequence[Segment], catalogue: ArchiveIndex) -> list[Segment]:
-    """Segments that are contained in another one, or not needed by the index. Never the newest."""
+    """Return the segments that are redundant or hold no file of the index. The newest segment is never removable."""
     needed = [(one.first, one.last) for one in catalogue.files.values()]
     twice = set(redundant_segments(segments))
     return [
@@ -135,9 +141,9 @@ def removable_segments(segments: Sequence[Segment], catalogue: ArchiveIndex) -> 
 
 
 def mergeable(segments: Sequence[Segment], known: Iterable[int], newest: int) -> list[Segment]:
-    """The oldest segments that follow each other and are enough for one of the next level; empty for none.
+    """Return the oldest FANOUT consecutive segments of one level, or an empty list if there are not so many.
 
-    `known` are the numbers of those whose pieces can still be read. The newest is left alone: it has the catalogue.
+    `known` are the numbers of the uploads whose pieces can still be read. Upload `newest` is never merged: it holds the index.
     """
     readable, twice = set(known), set(redundant_segments(segments))
     for level in range(LEVELS):
@@ -152,12 +158,12 @@ def mergeable(segments: Sequence[Segment], known: Iterable[int], newest: int) ->
 
 
 def mergeable_numbers(segments: Iterable[Segment]) -> set[int]:
-    """Numbers in segments that may still be merged."""
+    """Return the numbers of the uploads whose segments have not reached the highest level."""
     return {number for one in segments if one.level < LEVELS for number in range(one.first, one.last + 1)}
 
 
 def join_adjacent(pieces: Iterable[Piece]) -> list[Piece]:
-    """Pieces in order of file and offset; adjacent ones are joined."""
+    """Sort pieces by file and offset, and join those that are adjacent."""
     found: list[Piece] = []
     for one in sorted(pieces, key=lambda one: (one.name, one.offset)):
         if found and found[-1].name == one.name and found[-1].offset + found[-1].size == one.offset:
@@ -168,7 +174,7 @@ def join_adjacent(pieces: Iterable[Piece]) -> list[Piece]:
 
 
 def wanted(plan: StackRestorePlan) -> dict[str, int]:
-    """The increments that a plan takes, with the number of bytes of each that count."""
+    """Map the path of each increment that a restore needs to the number of bytes that it needs."""
     return {path: size for node in plan.nodes for path, size in _increments(node)}
 
 
@@ -180,10 +186,10 @@ def _increments(node: NodeRestorePlan) -> Iterator[tuple[str, int]]:
 
 
 def segments_with(names: Iterable[str], catalogue: ArchiveIndex, segments: Sequence[Segment]) -> list[Segment]:
-    """The fewest segments that contain everything of these files.
+    """Return the fewest segments that contain all stored parts of these files.
 
-    Segments without any part of a file may lie between its first and its last one, and may be gone. So the caller has to check
-    that the files are complete.
+    A gap between segments is no error here, because the missing segment may have held no part of the file. The caller must
+    therefore check that the files are complete.
     """
     found: dict[str, Segment] = {}
     for name in names:
