@@ -20,7 +20,7 @@ from topologies.backup.restore.by_files import FileRestoreResult, Proof, choose_
 from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.digest_check import not_compared
 from topologies.backup.restore.into_running_stack import abandon, restore
-from topologies.backup.restore.rebuild_lost_nodes import rebuild
+from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, rebuild
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands._chosen_stack import YesOption
@@ -29,6 +29,7 @@ from topologies.commands.archive import restore as restore_moment
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data as copy_as_data
 from topologies.commands.replay import show as show_copy
+from topologies.converge.standby_links import await_standby_after_restore
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
@@ -38,6 +39,9 @@ from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+
+ARCHIVE = "archive"
+"""What blank nodes are closed for before a restore of the archive."""
 
 
 def main(
@@ -49,7 +53,7 @@ def main(
     to: Annotated[str | None, typer.Option("--to", metavar="NAME", help="The stack that gets the data.")] = None,
     replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up the data that the target holds.")] = False,
     rebuild_first: Annotated[
-        bool, typer.Option("--rebuild", help="First recreate nodes that were lost with their data (pulumi up --refresh).")
+        bool, typer.Option("--rebuild", help="First create the nodes that are gone with their volumes.")
     ] = False,
     shard: Annotated[
         int | None, typer.Option("--shard", min=1, help="Restore only this shard of a cluster; the others keep serving.")
@@ -84,6 +88,7 @@ def main(
     elif at is not None:
         if shards is not None:
             require_shards(receiver.access().inventory, shards)
+        (rebuild if rebuild_first else prepare_blank_nodes)(current_access(receiver), ARCHIVE, make_console(stderr=True).print)
         restore_moment(stack, at, to, replace, as_json, yes=yes)
     elif is_made and shards is not None and isinstance(receiver, SpecStack):
         if unfit := [option for option in ("--accept-loss", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
@@ -100,16 +105,17 @@ def main(
             manifest = choose_backup(backups, target, backup, job)
             if replace:
                 confirm_replacing(receiver, yes)
-            if rebuild_first:
-                require_restorable(manifest, target.inventory)
-                report(rebuild(target, manifest) or "no node is missing")
+            require_restorable(manifest, target.inventory)
+            former = [one.slots for one in manifest.shards]
+            (rebuild if rebuild_first else prepare_blank_nodes)(target, manifest.id, report, former)
             done = restore(backups, target, manifest, replace, report, proof, shard, job=job)
+        await_standby_after_restore(target, report)
         _print_result(done, target, manifest, as_json)
 
 
 GOES_WITH: dict[str, set[str]] = {
     "--abandon": set(),
-    "--at": {"--to", "--accept-loss", "--shards"},
+    "--at": {"--to", "--accept-loss", "--shards", "--rebuild"},
     "--shard": {"--backup", "--to", "--accept-loss", "--rebuild", "--open-early", "--compare-digest"},
     "--compare-digest": {"--backup", "--to", "--accept-loss", "--rebuild", "--shard", "--shards"},
 }

@@ -7,11 +7,20 @@ is simply run again; moves of slots keep a journal (`topologies/reshard/`).
 import time
 from collections.abc import Callable, Collection
 from dataclasses import replace
+from functools import partial
 
 from topologies.byte_sizes import format_bytes
 from topologies.converge.actions import Action, Addresses, act
 from topologies.converge.containers import regain_control, restore_container_settings, revive_nodes
-from topologies.converge.converge import ConvergeResult, converge, default_seconds, reach_shape, refuse_strangers
+from topologies.converge.converge import (
+    Check,
+    ConvergeResult,
+    accept_any,
+    converge,
+    default_seconds,
+    reach_shape,
+    refuse_strangers,
+)
 from topologies.converge.leaving_nodes import (
     Change,
     Departure,
@@ -24,17 +33,19 @@ from topologies.converge.leaving_nodes import (
     without_slots,
 )
 from topologies.converge.logins import restore_logins_and_addresses
+from topologies.converge.lost_data import DataLost, place_blank_nodes, refuse_lost_data
 from topologies.converge.parameters import apply_parameters
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import PLACEHOLDER, Observation, look
 from topologies.progress import Report
-from topologies.reshard.description import consequences, headline, move_lines
+from topologies.reshard.description import consequences, headline, move_lines, outcome
 from topologies.reshard.key_mover import Progress
 from topologies.reshard.move_slots import abort, carry_out
 from topologies.reshard.proposal import Proposal, Unfinished, propose
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
 from topologies.servers.timeouts import LEAVING_TIMEOUTS
+from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.switchover import switchover
 from topologies.waiting import Wait
@@ -53,20 +64,32 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
     """Apply a change of topology to a running stack, then converge it.
 
     Raises the errors of `converge`, CheckFailed if a node cannot leave or there is no room for its slots, and Busy while another
-    process moves slots. After an error, the change can be run again.
+    process moves slots. DataLost means that a shard has no copy left. After an error, the change can be run again.
     """
+    try:
+        return _reshape(access, change, report, partial(refuse_lost_data, access) if change.was_up else accept_any)
+    except DataLost as error:
+        if error.needs_consent and not has_consent(access.inventory.stack):
+            raise
+        report(f"warning: {error.loss}; these nodes start empty")
+    whole = access.model_copy(update={"inventory": with_extra_nodes(access.inventory, change.data_nodes)})
+    place_blank_nodes(whole, report)
+    return _reshape(access, change, report, accept_any)
+
+
+def _reshape(access: Access, change: Change, report: Report, check: Check) -> ConvergeResult:
     if change:
-        _change_topology(access, change, report)
+        _change_topology(access, change, report, check)
     else:
         revive_nodes(access.inventory, report)
         regain_control(access, report)
     gone = frozenset(node.address for node in change.leaving)
-    result = converge(access, report, gone=gone, is_other_trust=change.is_other_trust)
+    result = converge(access, report, gone=gone, is_other_trust=change.is_other_trust, check=check)
     restore_container_settings(access.inventory, report)
     return result
 
 
-def _change_topology(access: Access, change: Change, report: Report) -> None:
+def _change_topology(access: Access, change: Change, report: Report, check: Check) -> None:
     target = access.inventory
     if change.sentinels and not change.accept_loss:
         _await_staying(access)
@@ -83,9 +106,9 @@ def _change_topology(access: Access, change: Change, report: Report) -> None:
     with Fleet(whole) as fleet:
         restore_logins_and_addresses(whole, fleet, report)
         try:
-            reach_shape(fleet, whole, report, gone=dismissed)
+            reach_shape(fleet, whole, report, gone=dismissed, check=check)
         except (CheckFailed, Unreachable) as error:
-            if not change.accept_loss:
+            if not change.accept_loss or isinstance(error, DataLost):
                 raise
             report(f"{error}\ngoing on all the same: change.accept_loss is set")
         _hand_over(fleet, whole, target, replace(change, leaving=present), report, dismissed)
@@ -185,7 +208,7 @@ def _move_slots(access: Access, drained: Collection[str], report: Report) -> Non
     for line in (headline(proposal), *move_lines(proposal), *consequences(proposal)):
         report(line)
     done = carry_out(access, proposal, report=report, watch=_progress(report))
-    report(f"moved {done.slots:,} slots with {done.keys:,} keys, about {format_bytes(done.bytes)}, in {done.seconds:.1f} s")
+    report(outcome(done))
 
 
 def _proposal(access: Access, drained: Collection[str], report: Report) -> Proposal:

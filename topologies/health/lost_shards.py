@@ -108,19 +108,29 @@ def loss_problem(lost: Sequence[LiveShard], inventory: Inventory, has_backups: b
 
 
 def with_lost_shards(judged: StackVerdict, observation: Observation, inventory: Inventory) -> StackVerdict:
-    """Put a loss before the problems that follow from it, and replace their advice, which would not bring the data back."""
+    """Put a loss before the problems that follow from it, and replace their advice, which would not bring the data back.
+
+    While a restore fills some shards, its advice names them.
+    """
     if judged.state is StackState.OK:
         return judged
     lost = lost_shards(observation, inventory, nodes_without_volume(observation, inventory))
     if not lost:
-        return judged
+        command = continued_restore(observation, inventory)
+        return replace(
+            judged, problems=tuple(_advised(one, command) if one.remedy == RESTORE else one for one in judged.problems)
+        )
     loss = loss_problem(lost, inventory, may_have_backups(inventory))
 
     def advised(problem: Problem) -> Problem:
         is_consequence = problem.remedy.startswith((UP, REPAIR, RESTORE)) or problem.state is not StackState.DEGRADED
-        return PlainProblem(problem.kind, problem.nodes, problem.text, problem.state, loss.remedy) if is_consequence else problem
+        return _advised(problem, loss.remedy) if is_consequence else problem
 
     return replace(judged, problems=(loss, *map(advised, judged.problems)))
+
+
+def _advised(problem: Problem, remedy: str) -> Problem:
+    return PlainProblem(problem.kind, problem.nodes, problem.text, problem.state, remedy)
 
 
 def continued_restore(observation: Observation, inventory: Inventory) -> str:

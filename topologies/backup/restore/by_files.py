@@ -22,6 +22,7 @@ from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import (
     FilesDoNotFit,
     assign_files,
+    assign_shard_file,
     engine_problem,
     require_capacity,
     require_no_data,
@@ -260,10 +261,15 @@ def _choose_files(
         numbers = ", ".join(map(str, shards))
         raise UsageError(f"stack {inventory.stack} has no shard {shard}; it has {numbers}")
     names = shards[shard].nodes
+    primaries = {name: slots for name, slots in serving_primaries(observation, inventory).items() if name in names}
     try:
-        files = {name: one for name, one in assign_files(manifest, observation, inventory).items() if name in names}
+        files = assign_shard_file(manifest, primaries)
     except FilesDoNotFit as error:
-        raise CheckFailed(f"a single shard cannot be restored, because {error}. Nothing was changed") from None
+        raise CheckFailed(
+            f"a single shard cannot be restored, because {error}. Nothing was replaced. To give up what the other shards have "
+            f"received since that backup, restore them all: `redis-topologies restore --stack {inventory.stack} --backup "
+            f"{manifest.id} --accept-loss`"
+        ) from None
     if not files:
         raise CheckFailed(f"shard {shard} of stack {inventory.stack} has no primary that serves slots. Nothing was changed")
     return files, [node for node in inventory.data_nodes if node.name in names]
@@ -403,8 +409,11 @@ def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, repor
     """
     report("comparing digests" if manifest.digest else "the catalogue has no digest to compare with")
     try:
-        present = assign_files(manifest, observe(access), access.inventory)  # there may have been a failover
-        files = {name: shard for name, shard in present.items() if shard in result.files.values()}
+        restored = {shard.slots for shard in result.files.values()}
+        serving = serving_primaries(observe(access), access.inventory)  # there may have been a failover
+        files = assign_shard_file(manifest, {name: slots for name, slots in serving.items() if slots in restored})
+        if len(files) != len(result.files):
+            raise CheckFailed(f"{len(files)} primaries serve the {len(result.files)} restored shards; run the same command again")
         result.comparison = compare_with_stack(manifest, access, files)
     except (Undetermined, Refused) as error:
         result.unproven = str(error)

@@ -65,6 +65,14 @@ def assign_files(manifest: Manifest, observation: Observation, inventory: Invent
     return {by_slots[shard.slots]: shard for shard in manifest.shards}
 
 
+def assign_shard_file(manifest: Manifest, primaries: Mapping[str, Slots]) -> dict[str, ShardRecord]:
+    """The files for some primaries of a cluster, whatever slots the others serve. Raises FilesDoNotFit."""
+    by_slots = {shard.slots: shard for shard in manifest.shards}
+    if moved := [format_slots(slots) for slots in primaries.values() if slots not in by_slots]:
+        raise FilesDoNotFit(f"no shard of backup {manifest.id} has exactly the slots {'; or '.join(moved)}")
+    return {name: by_slots[slots] for name, slots in primaries.items()}
+
+
 def require_capacity(manifest: Manifest, files: Mapping[str, ShardRecord], capacities: Mapping[str, Capacity]) -> None:
     """Raises CheckFailed when the data is too large for its node, FilesDoNotFit when a server may refuse to load its file.
 

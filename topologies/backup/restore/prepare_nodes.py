@@ -5,6 +5,7 @@ from contextlib import ExitStack
 
 from topologies.backup.restore.compatibility import serving_primaries
 from topologies.converge.closed_nodes import close_nodes, open_unchanged_nodes
+from topologies.converge.lost_data import refuse_lost_data
 from topologies.errors import Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.hosts.node_containers import Containers
@@ -27,13 +28,17 @@ def start_nodes(access: Access, containers: Containers) -> Observation:
     while True:
         observation = observe(access)
         observation.require_no_standby("loading data")
+        refuse_lost_data(access, observation, inventory)
         states = [observation.of(node.name) for node in inventory.data_nodes]
         waiting = [f"{one.name}: {one.problem or 'loading'}" for one in states if not one.reachable or one.loading]
         if not waiting and serving_primaries(observation, inventory):
             open_unchanged_nodes(access, containers, observation)
             return observation
         if not wait.pause(reason := "; ".join(waiting) or "it has no primary"):
-            raise Unreachable(f"stack {inventory.stack} cannot take a backup now: {reason}. Nothing was changed")
+            raise Unreachable(
+                f"stack {inventory.stack} cannot be restored now: {reason}. Nothing was changed; "
+                f"`redis-topologies status --stack {inventory.stack}` says what helps"
+            )
 
 
 def close_for_backup(

@@ -1,89 +1,92 @@
-"""Recreates nodes that were lost with their data, closed to applications from their first moment.
+"""Prepares nodes that have lost their data for a restore, closed to applications from their first moment.
 
 What an empty node accepts before its restore would be lost. So the data volume of each missing node is created first, with
-nothing on it but the file that keeps applications out; `pulumi up` then creates the nodes, and the restore opens them.
+nothing on it but the file that keeps applications out; `pulumi up` then creates the nodes, and the restore opens them. Nodes that
+exist and are blank, as `up` leaves them after a loss, are closed before they get a role.
 """
 
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from docker.errors import APIError, NotFound
 
-from topologies.backup.repository.manifest import Manifest
-from topologies.converge.closed_nodes import close_empty_volume
+from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS
+from topologies.converge.closed_nodes import close_empty_volume, close_nodes
+from topologies.converge.lost_data import place_blank_nodes
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
+from topologies.health.lost_shards import lost_shards
 from topologies.health.observation import observe
+from topologies.hosts.node_containers import Containers
 from topologies.hosts.stack_engines import StackEngines
 from topologies.hosts.update_stack import update_stack
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.servers.node_connections import Fleet
-from topologies.servers.replies import Slots, format_slots, slot_total, uncovered
+from topologies.progress import Report
+from topologies.servers.replies import Slots
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.stack.stack import origin_of
+from topologies.stack.lock import RESTORE
+from topologies.stack.stack import locks_of, origin_of
+from topologies.waiting import wait_until
 
 
-def rebuild(access: Access, manifest: Manifest) -> str | None:
-    """Create the missing data nodes of a stack, closed for the restore of `manifest`; returns what was done, None for nothing.
+def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> None:
+    """Create the missing data nodes of a stack and give blank ones a role, closed for the restore of `backup`.
 
-    Slots of a cluster that have lost all their nodes go to new ones, as the backup has them; the other shards go on serving.
-    Raises CheckFailed when the volume of a missing node has data (`pulumi up --refresh` alone brings that node back), and what
+    Slots of a cluster that have lost all their nodes go to new ones, as the backup has them (`former`); the other shards go on
+    serving. Raises CheckFailed when the volume of a missing node has data (`up` alone brings that node back), and what
     `update_stack` raises.
     """
     inventory = access.inventory
     engines = StackEngines(inventory)
     missing = engines.absent(inventory.data_nodes)
+    _start(access, [node for node in inventory.data_nodes if node not in missing])
     if not missing:
-        return None
+        report("no node is missing")
+        prepare_blank_nodes(access, backup, report, former)
+        return
     labels = _labels(engines.helper, inventory)
     for node in missing:
         own = {**labels, f"{LABEL_PREFIX}.node": node.name, f"{LABEL_PREFIX}.shard": str(node.shard)}
-        _create_closed_volume(engines.of(node), inventory, node, own, manifest.id)
+        _create_closed_volume(engines.of(node), inventory, node, own, backup)
+    _close_blank_nodes(access, backup, [node.name for node in missing])
     try:
         changes = update_stack(origin_of(access), refresh=True)
     except (Busy, Unreachable):
         raise
     except ToolkitError:  # `up` refuses slots without any copy: only a backup can bring them back
-        lost = () if engines.absent(missing) else _lost_slots(access)
-        if not lost:
+        if engines.absent(missing) or not prepare_blank_nodes(access, backup, report, former):
             raise
-        _give_slots(access, new_owners(manifest, lost, missing))
         changes = update_stack(origin_of(access))
-    return f"created {', '.join(node.name for node in missing)} again, closed to applications ({changes})"
+    report(f"created {', '.join(node.name for node in missing)} again, closed to applications ({changes})")
 
 
-def new_owners(manifest: Manifest, lost: Slots, missing: Sequence[NodeEntry]) -> dict[str, Slots]:
-    """Assign the lost slots to new nodes, one shard of the backup per node. Pure.
-
-    Raises CheckFailed when slots have moved since the backup, so that its shards are different from those that were lost.
-    """
-    shards = [shard.slots for shard in manifest.shards if slot_total(common(shard.slots, lost)) == slot_total(shard.slots)]
-    nodes = sorted(missing, key=lambda node: (node.member, node.shard))
-    if sum(map(slot_total, shards)) != slot_total(lost) or len(shards) > len(nodes):
-        raise CheckFailed(
-            f"slots {format_slots(lost)} have no owner any more, and backup {manifest.id} has other shards than those that were "
-            "lost; restore the whole stack instead (--accept-loss), which gives up what the other shards hold"
-        )
-    return {node.name: slots for node, slots in zip(nodes, shards, strict=False)}
+def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> bool:
+    """Close the shards whose nodes are all blank, and give them their roles and slots; returns whether there were any."""
+    if not lost_shards(observe(access), access.inventory):
+        return False
+    with locks_of(access).hold(RESTORE):
+        _close_blank_nodes(access, backup)
+        place_blank_nodes(access, report, former)
+    return True
 
 
-def common(one: Slots, other: Slots) -> Slots:
-    """The slots in both. Pure."""
-    pairs = ((max(low, first), min(high, last)) for low, high in one for first, last in other)
-    return tuple((low, high) for low, high in pairs if low <= high)
+def _start(access: Access, nodes: Collection[NodeEntry]) -> None:
+    """Start nodes and wait until they answer, because only then is it known which of them are blank."""
+    Containers(access.inventory).start(nodes)
+
+    def silent() -> str:
+        observation = observe(access)
+        return "; ".join(problem for node in nodes if (problem := observation.of(node.name).problem))
+
+    with contextlib.suppress(Unreachable):  # a node may be waiting for a missing peer; the restore requires an answer later
+        wait_until("the nodes that exist", silent, ANSWER_SECONDS, POLL_SECONDS, error=Unreachable)
 
 
-def _lost_slots(access: Access) -> Slots:
-    """Slots that no node serves; none outside a cluster."""
-    views = [node.cluster for node in observe(access).nodes if node.cluster]
-    return uncovered(view.slots for view in views) if views else ()
-
-
-def _give_slots(access: Access, owners: Mapping[str, Slots]) -> None:
-    with Fleet(access, [access.inventory.node(name) for name in owners]) as fleet:
-        for name, slots in owners.items():
-            fleet.links[name].ask("CLUSTER", "ADDSLOTSRANGE", *(number for pair in slots for number in pair))
-            fleet.links[name].ask("CLUSTER", "BUMPEPOCH")
+def _close_blank_nodes(access: Access, backup: str, missing: Collection[str] = ()) -> None:
+    inventory = access.inventory
+    lost = lost_shards(observe(access), inventory, missing)
+    if blank := [inventory.node(name) for shard in lost for name in shard.nodes if name not in missing]:
+        close_nodes(access, Containers(inventory), blank, backup)
 
 
 def _labels(client: Any, inventory: Inventory) -> Mapping[str, str]:

@@ -1,0 +1,70 @@
+"""Every copy of a shard is lost, and there is a backup: each command names the restore, and that advice works."""
+
+import json
+import shlex
+
+import pytest
+
+from tests.live.ledger import fill, lost, wait_until_durable
+from topologies.errors import ExitCode
+from topologies.health.observation import observe
+from topologies.health.shards import live_shards
+
+pytestmark = pytest.mark.live
+
+REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
+CLUSTER = {"topology": "cluster", "shards": 3, "replicas": 1, "cluster": {"node_timeout_seconds": 2}}
+
+
+def lose(stack, shard):
+    """Remove the containers and volumes of a shard."""
+    access = stack.access()
+    nodes = [access.inventory.node(name) for name in live_shards(observe(access), access.inventory)[shard].nodes]
+    for node in nodes:
+        stack.container(node.name).remove(force=True)
+    for node in nodes:
+        stack.remove_volume(node.volume)
+
+
+def first_advice(stack):
+    """The words of the command that `status` advises first, without the program and the stack."""
+    command = json.loads(stack.script("status", "--json").failed().output)["advice"][0]["command"]
+    return shlex.split(command.replace(f" --stack {stack.name}", ""))[1:]
+
+
+@pytest.mark.parametrize(
+    ("spec", "option"),
+    [
+        pytest.param({**CLUSTER, "engine": REDIS}, ["--shard", "2"], id="cluster-redis", marks=pytest.mark.release),
+        pytest.param({**CLUSTER, "engine": VALKEY}, ["--shard", "2"], id="cluster-valkey", marks=pytest.mark.full),
+        pytest.param({"topology": "standalone", "engine": REDIS}, [], id="standalone-redis"),
+        pytest.param({"topology": "sentinel", "replicas": 1, "engine": VALKEY}, [], id="sentinel-valkey", marks=pytest.mark.full),
+    ],
+)
+def test_a_lost_shard_is_restored_even_after_up(make, spec, option):
+    stack = make(spec)
+    ledger = fill(stack.access(), "before")
+    wait_until_durable(stack.access())
+    stack.script("backup", "create", "--no-digest").ok()
+    restore = ["restore", "--rebuild", *option]
+    lose(stack, 2 if option else 1)
+    assert first_advice(stack) == restore
+    stack.script("up").failed(ExitCode.MISSED).says("no copy of the data", f"restore --stack {stack.name} --rebuild")
+    assert first_advice(stack) == restore
+    stack.script(*restore).ok()
+    assert lost(stack.access(), ledger) == []
+    stack.wait_healthy(stack.access(), 60)
+    stack.script("status").ok()
+
+
+def test_with_consent_a_lost_shard_starts_empty_and_the_others_keep_their_keys(make):
+    stack = make(CLUSTER)
+    access = stack.access()
+    fill(access, "before")
+    wait_until_durable(access)
+    before = {node.name: node.keys for node in observe(access).nodes}
+    lose(stack, 2)
+    assert first_advice(stack) == ["up", "--accept-loss"]
+    stack.script("up", "--accept-loss").ok().says("no copy of the data of shard 2 is left")
+    assert {node.name: node.keys for node in observe(access).nodes} == before | {"node-2-1": 0, "node-2-2": 0}
+    stack.script("status").ok().says("3 shards serve")
