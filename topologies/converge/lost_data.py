@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from topologies.converge.converge import reach_shape
 from topologies.errors import CheckFailed
 from topologies.health.lost_shards import START_EMPTY, loss_problem, lost_shards, may_have_backups
-from topologies.health.observation import Observation, look
+from topologies.health.observation import Observation, look, observe
 from topologies.health.shards import LiveShard
 from topologies.health.slots import cluster_slots
 from topologies.progress import Report
@@ -30,16 +30,35 @@ class DataLost(CheckFailed):
         super().__init__(f"stack {inventory.stack} is not complete, because {problem.text}. {ways}")
 
 
-def refuse_lost_data(access: Access, observation: Observation, inventory: Inventory) -> None:
-    """Raise DataLost if a stack that has been up has a blank shard, unless a restore has closed that shard to fill it.
+def refuse_lost_data(access: Access, observation: Observation, inventory: Inventory, was_up: bool = True) -> None:
+    """Raise DataLost if all nodes of a shard are blank.
 
-    A site that is linked to another one is left to `standby_links.py`, because the other site may have the data.
+    A stack that is blank as a whole passes if it is new, or closed for a restore that will fill it. So does a site that is linked
+    to another one, which may have the data: `standby_links.py` decides about it.
     """
-    lost = lost_shards(observation, inventory)
-    if not lost or any(observation.of(name).closed_for for shard in lost for name in shard.nodes):
+    if not (lost := lost_shards(observation, inventory)):
         return
-    if not (can_be_site(inventory.declared) and other_site(access, {})):
-        raise DataLost(lost, inventory, may_have_backups(inventory))
+    if len(lost) == len(inventory.shards) and (
+        not was_up or observation.closed_nodes or (can_be_site(inventory.declared) and other_site(access, {}))
+    ):
+        return
+    raise DataLost(lost, inventory, may_have_backups(inventory))
+
+
+def settle_lost_data(access: Access, accept_loss: bool, report: Report) -> None:
+    """For `repair`: raise DataLost for blank shards, or let them start empty if the loss is accepted."""
+    try:
+        refuse_lost_data(access, observe(access), access.inventory)
+    except DataLost as error:
+        start_empty(access, error, accept_loss, report)
+
+
+def start_empty(access: Access, error: DataLost, has_consent: bool, report: Report) -> None:
+    """Give up the lost data with a warning; raises `error` if that needs a consent which is missing."""
+    if error.needs_consent and not has_consent:
+        raise error
+    report(f"warning: {error.loss}; these nodes start empty")
+    place_blank_nodes(access, report)
 
 
 def place_blank_nodes(access: Access, report: Report, former: Sequence[Slots] = ()) -> None:

@@ -33,7 +33,7 @@ from topologies.converge.leaving_nodes import (
     without_slots,
 )
 from topologies.converge.logins import restore_logins_and_addresses
-from topologies.converge.lost_data import DataLost, place_blank_nodes, refuse_lost_data
+from topologies.converge.lost_data import DataLost, refuse_lost_data, start_empty
 from topologies.converge.parameters import apply_parameters
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import PLACEHOLDER, Observation, look
@@ -67,13 +67,10 @@ def reshape(access: Access, change: Change, report: Report = print) -> ConvergeR
     process moves slots. DataLost means that a shard has no copy left. After an error, the change can be run again.
     """
     try:
-        return _reshape(access, change, report, partial(refuse_lost_data, access) if change.was_up else accept_any)
+        return _reshape(access, change, report, partial(refuse_lost_data, access, was_up=change.was_up))
     except DataLost as error:
-        if error.needs_consent and not has_consent(access.inventory.stack):
-            raise
-        report(f"warning: {error.loss}; these nodes start empty")
-    whole = access.model_copy(update={"inventory": with_extra_nodes(access.inventory, change.data_nodes)})
-    place_blank_nodes(whole, report)
+        whole = access.model_copy(update={"inventory": with_extra_nodes(access.inventory, change.data_nodes)})
+        start_empty(whole, error, has_consent(access.inventory.stack), report)
     return _reshape(access, change, report, accept_any)
 
 

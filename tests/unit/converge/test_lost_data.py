@@ -1,11 +1,44 @@
-"""Which blank nodes get the slots of shards that are gone with their data."""
+"""When blank nodes mean lost data, and which of them get the lost slots."""
 
 import pytest
 
-from topologies.converge.lost_data import new_owners
+from tests.unit.cluster_views import formed
+from topologies.converge import lost_data as module
+from topologies.converge.lost_data import DataLost, new_owners, refuse_lost_data, start_empty
 from topologies.health.shards import LiveShard
 
 BACKUP = (((0, 5460),), ((5461, 10921),), ((10922, 16383),))
+
+
+def refusal(monkeypatch, wiped, was_up=True, has_backups=True):
+    """The error for a cluster whose `wiped` shards came back blank; None if there is none."""
+    monkeypatch.setattr(module, "may_have_backups", lambda _: has_backups)
+    cluster = formed()
+    for node in cluster.inventory.data_nodes:
+        if node.shard in wiped:
+            cluster.wipe(node.name)
+    try:
+        return refuse_lost_data(None, cluster.observe(), cluster.inventory, was_up)
+    except DataLost as error:
+        return error
+
+
+def test_only_a_new_stack_may_be_blank(monkeypatch):
+    assert refusal(monkeypatch, [1, 2, 3], was_up=False) is None
+    assert "`redis-topologies restore --stack shop --rebuild` restores" in str(refusal(monkeypatch, [1, 2, 3]))
+    assert "`redis-topologies restore --stack shop --rebuild --shard 2`" in str(refusal(monkeypatch, [2], was_up=False))
+
+
+def test_without_consent_only_a_total_loss_without_a_backup_starts_empty(monkeypatch):
+    said = []
+    monkeypatch.setattr(module, "place_blank_nodes", lambda *_: said.append("placed"))
+    for error in (refusal(monkeypatch, [1, 2, 3]), refusal(monkeypatch, [2], has_backups=False)):
+        with pytest.raises(DataLost, match="up --stack shop --accept-loss"):
+            start_empty(None, error, False, said.append)
+    assert said == []
+    start_empty(None, refusal(monkeypatch, [1, 2, 3], has_backups=False), False, said.append)
+    assert said[0].startswith("warning: no copy of the data of the stack is left")
+    assert said[1:] == ["placed"]
 
 
 def shards(*numbers):
