@@ -3,15 +3,16 @@
 from dataclasses import replace
 
 from topologies.errors import ToolkitError, Unreachable
+from topologies.health.lost_shards import KIND as LOST_DATA
 from topologies.health.observation import Observation, observe
-from topologies.health.problem_types import PlainProblem
+from topologies.health.problem_types import UP, PlainProblem, Problem
 from topologies.health.standby_problems import STANDBY_LINK, link_problems, link_summary
 from topologies.health.verdict import StackVerdict
 from topologies.stack.inventory import Access
 from topologies.standby.record import REFUSALS, Record
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
-from topologies.standby.two_primaries import compare_sites
+from topologies.standby.two_primaries import compare_sites, forced
 
 BOTH_SITES = "both_sites_writable"
 """A kind of problem; part of the `--json` output."""
@@ -19,25 +20,42 @@ BOTH_SITES = "both_sites_writable"
 
 def with_other_site(judged: StackVerdict, access: Access, observation: Observation) -> StackVerdict:
     """Add the other site's state to a verdict. A problem of the standby is only a warning for its source."""
+    has_primary = any(node.is_primary for node in observation.nodes)
     try:
         records = Site(access).read(answering(observation))
         if observation.is_standby:
             return _with_refusals(judged, records)
         if source := foreign_source(access):
-            return _with_former_source(judged, source)
+            return _with_former_source(judged, source) if has_primary else judged
         if (other := other_site(access, records)) is None:
             return judged
         there = observe(other.access)
-        if any(node.is_primary for node in observation.nodes) and (
-            both := compare_sites(observation.stack, records, other, there)
-        ):
+        if has_primary and (both := compare_sites(observation.stack, records, other, there)):
             return _with_two_primaries(judged, both.text, both.remedy)
     except ToolkitError as error:
         return replace(judged, warnings=(*judged.warnings, f"whether another site follows is unknown: {error}"))
     return _with_standby(judged, there)
 
 
+def _may_have_data(site: Observation) -> bool:
+    return any(node.keys or node.is_primary or node.loading or not node.reachable for node in site.nodes)
+
+
+def copy_elsewhere(loss: Problem, there: Observation) -> Problem:
+    """Describe a site that has lost its volumes, while the other site has the data or may have it. Pure."""
+    if any(node.is_primary for node in there.nodes):
+        found, remedy = "takes the writes", UP
+    elif any(node.keys for node in there.nodes):
+        found, remedy = "has a copy", f"to go on with that copy and give up any later writes: {forced(there.stack)}"
+    else:
+        found, remedy = "may have a copy, but does not answer", UP.format(stack=there.stack)
+    text = f"the volumes of {', '.join(loss.nodes)} are gone or empty; the other site {there.stack} {found}"
+    return PlainProblem(LOST_DATA, loss.nodes, text, loss.state, remedy)
+
+
 def _with_standby(judged: StackVerdict, there: Observation) -> StackVerdict:
+    if loss := next((problem for problem in judged.problems if problem.kind == LOST_DATA), None):
+        return replace(judged, problems=(copy_elsewhere(loss, there),)) if _may_have_data(there) else judged
     if there.is_standby and not any(link_problems(there)):
         return replace(judged, summary=f"{judged.summary}; {there.stack} is its {link_summary(there)}")
     warning = f"{there.stack} does not follow this stack; see `redis-topologies status --stack {there.stack}`"

@@ -158,6 +158,7 @@ def test_a_rebuilt_source_takes_no_writes_while_the_standby_has_the_only_copy(si
     ledger = fill(sites.source.access(), "only-copy", 100)
     sites.wait_in_sync()
     lose_disk(sites.source)
+    sites.source.script("status").failed().says(f"promote --stack {sites.standby.name} --accept-loss")
     refusal = sites.source.script("up").failed(ExitCode.MISSED)
     assert_guide_shows(sites, refusal, "has no data")
     assert primary_of(sites.source) is None

@@ -9,6 +9,7 @@ from topologies.converge.converge import decide
 from topologies.converge.standby_links import require_no_copy
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.health.observation import NodeState
+from topologies.health.problem_types import PlainProblem
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import verdict
 from topologies.next_steps import advice_in
@@ -18,6 +19,7 @@ from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.standby import StandbyOf
 from topologies.standby.compatibility import require_compatible, require_fits_server
+from topologies.standby.problems import copy_elsewhere
 from topologies.standby.record import Record, best_copy, parse_record
 from topologies.standby.source import read_source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of
@@ -189,3 +191,16 @@ def test_a_blank_source_starts_only_if_its_standby_is_known_to_be_empty():
         require_no_copy("main", site(*empty[1:]), NAMES)
     with pytest.raises(Unreachable, match="may have it: node-1 is silent"):
         require_no_copy("main", site(*empty[1:], NodeState("node-1", problem="node-1 is silent")), NAMES)
+
+
+@pytest.mark.parametrize(
+    ("there", "command"),
+    [
+        ([primary("node-1")], "up --stack main"),
+        ([], f"promote --stack {INVENTORY.stack} --accept-loss"),
+        ([NodeState(name, problem="silent") for name in NAMES], f"up --stack {INVENTORY.stack}"),
+    ],
+)
+def test_a_site_without_volumes_is_sent_to_the_copy_at_the_other_site(there, command):
+    problem = copy_elsewhere(PlainProblem("lost_data", NAMES, "no copy is left"), site(*there))
+    assert [step.command for step in advice_in(problem.remedy.format(stack="main"))] == [f"redis-topologies {command}"]
