@@ -103,9 +103,15 @@ keep_held_data() {
     mkdir -p "$DATA/kept" && mkdir "$kept" || return
     [ "${1:-}" != clean ] || echo covered > "$kept/verdict"
     mv "$HELD" "$kept/dump.rdb" || return
-    rm -rf "$DATA/pinned" # this and the next line keep kept_files.sh from reporting the same data again
-    mkdir -p "$DATA/histories" && true > "$DATA/histories/$history.covered"
+    rm -rf "$DATA/pinned" # or kept_files.sh would keep the same data again
     say "the other site has begun another history: this node's data is kept in $kept"
+}
+
+# The mark tells kept_files.sh that files of this history, which it may pin until the full copy, need no second report.
+leave_history() {
+    hold_data && keep_held_data "$evidence" || return
+    judged=kept:$source_run
+    mkdir -p "$DATA/histories" && true > "$DATA/histories/$history.covered"
 }
 
 # The target can change its data between the last check and the connection. So the data is on disk before every attempt:
@@ -125,7 +131,7 @@ act() {
             [ "$link,$history" != "up,$source_history" ] || judged=-
             ;;
         connect) if ! needs_snapshot || hold_data; then connect; else decision=unsaved; fi ;;
-        keep) if hold_data && keep_held_data "$evidence"; then judged=kept:$source_run; else decision=unsaved; fi ;;
+        keep) leave_history || decision=unsaved ;;
         older) judged=older && disconnect ;;
         *) disconnect ;;
     esac
@@ -154,8 +160,12 @@ publish() {
     echo "$decision $judged $history $position $synced_at $heard_at" > "$SITE/state.new" && mv "$SITE/state.new" "$SITE/state"
 }
 
+# Its variables are the state that the functions above and standby_choice.sh share.
 follow() {
-    has_login=yes sample='' checked_history=''
+    local judged history position synced_at heard_at # saved in `state`
+    local has_login=yes checked_history='' sample='' sampled_at source_offset=0 # carried from one round to the next
+    local position_before asked_at decision evidence target continues source_history source_run # of one round
+    local link followed silence own_keys own_lasting own_version own_priority own_log # from `read_self`
     trap 'take_login; me CONFIG SET replica-priority 0 >/dev/null; exit' TERM
     read -r _ judged history position synced_at heard_at 2>/dev/null < "$SITE/state" || judged=- history=- position=0 synced_at=0 heard_at=0
     take_login # an earlier run may have ended during an attempt
