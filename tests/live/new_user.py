@@ -9,6 +9,7 @@ from pathlib import Path
 
 from tests.live.harness import ROOT, engine, fresh_name
 from tests.live.programs import Program, remove_components
+from tests.live.shown_output import examples_in, missing_lines
 
 IS_ROOT = os.geteuid() == 0
 NOBODY = {"umask": 0o077} | ({"user": "nobody", "group": "nogroup", "extra_groups": ["docker"]} if IS_ROOT else {})
@@ -57,10 +58,10 @@ def wheel_of(installation: Path) -> str:
 def follow_tutorial(user: Program) -> None:
     """Run the commands of docs/tutorial.md as they stand there, and check what it says about them."""
     stack = fresh_name("shop")
-    blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs" / "tutorial.md").read_text(), re.DOTALL | re.MULTILINE)
+    examples = examples_in(ROOT / "docs" / "tutorial.md")
     printed = {}
     try:
-        for line in "".join(blocks).splitlines():
+        for line in (line for example in examples for line in example.commands):
             printed[line.partition(" ")[2]] = user.run(*shlex.split(line.replace("shop", stack)))
             if " init " in line:
                 with (user.folder / f"{stack}.yaml").open("a") as spec:
@@ -69,6 +70,9 @@ def follow_tutorial(user: Program) -> None:
     finally:
         remove_components(stack)
 
+    for example in examples:
+        output = "".join(printed[line.partition(" ")[2]] for line in example.commands).replace(stack, "shop")
+        assert missing_lines(example.shown, output) == [], output
     password, address = re.fullmatch(r"redis://app:(\w+)@(\S+)\n", printed["connection --url"]).groups()
     progress = printed["up shop.yaml"]
     assert "started node-3-2" in progress and "gets slots" in progress and address in progress, progress
