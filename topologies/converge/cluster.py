@@ -268,11 +268,8 @@ def _refuse_lost_slots(members: _Members) -> None:
             f"it gives the slots to them; then run `redis-topologies up --stack {stack}`"
         )
     raise CheckFailed(
-        f"slots {format_slots(lost)} of stack {stack} have no copy left; {', '.join(blank)} came back empty. Their "
-        "data is lost unless a volume or a backup of it exists, so nothing was reassigned. Either bring the old volume back, or "
-        f"accept the loss: `redis-topologies cli --stack {stack} --node {blank[0]}`, there "
-        + "; ".join(f"CLUSTER ADDSLOTSRANGE {first} {last}" for first, last in lost)
-        + f", then `redis-topologies up --stack {stack}`"
+        f"slots {format_slots(lost)} of stack {stack} have no copy left; {', '.join(blank)} came back empty. Nothing was "
+        f"reassigned; `redis-topologies status --stack {stack}` says how to restore their data, or to start without it"
     )
 
 

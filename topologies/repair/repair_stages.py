@@ -16,6 +16,7 @@ from topologies.converge.actions import act
 from topologies.converge.converge import converge, refuse_strangers
 from topologies.converge.functions import copy_functions
 from topologies.converge.hand_back import hand_back
+from topologies.converge.lost_data import settle_lost_data
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import Busy, CheckFailed, ToolkitError
 from topologies.health.examination import examine
@@ -36,6 +37,7 @@ from topologies.stack.inventory import Access
 MOST_ROUNDS = 12
 POLL_SECONDS = 0.25
 SETTLE_SECONDS = 3.0
+START_SECONDS = 6.0
 MEET_SECONDS = 1.0
 ACQUAINTED_SECONDS = 4.0
 BAN_SECONDS = 90.0
@@ -83,6 +85,7 @@ def repair(
     Raises Busy while another process moves slots or repairs, and the error of a step that fails: what was done before stays, and
     the next repair continues from there.
     """
+    settle_lost_data(access, accept_loss, report)
     if access.inventory.topology != "cluster":
         return _repair_replication(access, _Record(record), report, show)
     with _repairing(access, accept_loss, _Record(record), report, watch) as run:
@@ -140,13 +143,17 @@ class _ClusterRepair:
         self._watch = watch
         self._latest: CloserLook | None = None
 
-    def assess(self) -> Assessment:
-        """Look until problems that end by themselves have ended. Slots and membership come before everything else."""
+    def assess(self, after_takeover: bool = False) -> Assessment:
+        """Look until problems that end by themselves have ended. Slots and membership come before everything else.
+
+        A primary with older files starts its server only after a takeover (topologies/node/newer_copy.sh), and gets time for it.
+        """
         started, inventory = time.monotonic(), self._access.inventory
         while True:
             latest = self._look()
             waited, observation = time.monotonic() - started, latest.slots.observation
-            if waited >= _patience(latest):
+            may_start = after_takeover and any(isinstance(problem, UnreachableNode) for problem in latest.problems)
+            if waited >= max(_patience(latest), START_SECONDS if may_start else 0.0):
                 if structural := (*latest.problems, *library_differences(observation, inventory)):
                     return Assessment(structural, plan_repair(structural, inventory, latest.ids, self._accept_loss))
                 if waited >= SETTLE_SECONDS or not shape_problems(observation, inventory):
@@ -165,7 +172,7 @@ class _ClusterRepair:
             for step in now.plan.next:
                 self._report(step.text)
             did += self._do(now.plan.next)
-            now = self.assess()
+            now = self.assess(after_takeover=now.plan.next[0].stage == "takeover")
         left = "\n".join(f"  - {problem.text}" for problem in now.problems)
         raise CheckFailed(f"problems are left after {MOST_ROUNDS} rounds of repair:\n{left}")
 

@@ -16,7 +16,7 @@ from topologies.errors import CheckFailed
 from topologies.health.observation import observe
 
 ENGINES = [
-    pytest.param({}, id="default", marks=pytest.mark.release),
+    pytest.param({}, id="default"),
     pytest.param({"name": "valkey", "version": "9.1"}, id="valkey-9.1", marks=pytest.mark.full),
     pytest.param({"name": "redis", "version": "7.0"}, id="redis-7.0", marks=pytest.mark.full),
 ]
@@ -95,7 +95,7 @@ def follow_advice(outages: Outages, kind: str) -> str:
     return remedy
 
 
-@pytest.mark.parametrize("policy", ["aof", "rdb", "none"])
+@pytest.mark.parametrize("policy", [pytest.param("aof", marks=pytest.mark.release), "rdb", "none"])
 def test_blank_cluster_nodes_have_the_replicas_of_their_predecessors_promoted(create, policy: str) -> None:
     outages = create("cluster", policy)
     for count in (1, 2):  # two of three leave no majority
@@ -107,18 +107,29 @@ def test_blank_cluster_nodes_have_the_replicas_of_their_predecessors_promoted(cr
         write(outages)
 
 
-@pytest.mark.parametrize("command", ["up", "repair"])
-def test_commands_promote_the_replicas_of_two_blank_primaries(create, command: str) -> None:
+def test_repair_promotes_the_replicas_of_two_blank_primaries(create) -> None:
     outages = create("cluster", "rdb")
     lost = outages.primaries()[:2]
     damage(outages, EMPTY, *lost)
-    outages.stack.script("repair").failed(10).says("keeps the newest copy")
     outages.start(*lost)
-    if command == "repair":
-        for name in lost:
-            outages.await_node(name, lambda node: node.reachable)
-        outages.stack.script("repair").ok()
-    assert_whole(outages)
+    for name in lost:
+        outages.await_node(name, lambda node: node.reachable)
+    outages.stack.script("repair").ok()
+    outages.stack.script("status").ok()
+    assert outages.unserved() == set()
+
+
+@pytest.mark.parametrize("engine", ENGINES[:2])
+def test_up_creates_two_lost_primaries_without_emptying_their_replicas(make, engine) -> None:
+    outages = Outages(make({"topology": "cluster", "engine": engine, "persistence": {"policy": "rdb"}}))
+    write(outages)
+    for name in outages.primaries()[:2]:
+        outages.stack.container(name).remove(force=True)
+        outages.stack.remove_volume(outages.inventory.node(name).volume)
+    outages.stack.script("repair").failed(10).says("keeps the newest copy")
+    outages.stack.script("up").ok()
+    outages.stack.script("status").ok()
+    assert outages.unserved() == set()
 
 
 def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create) -> None:
@@ -177,8 +188,7 @@ def test_a_primary_without_data_files_waits_for_a_person_when_all_nodes_were_dow
     outages.start(*outages.nodes)
     with pytest.raises(CheckFailed, match="still holds data") as refusal:
         converge(outages.access)
-    run(shlex.split(str(refusal.value).split("`")[-2]), outages.stack.env)
-    await_all_keys(outages)
+    run(shlex.split(str(refusal.value).split("`")[1]), outages.stack.env).ok()
     outages.await_node(primary, lambda node: node.reachable)
     assert_whole(outages)
 
