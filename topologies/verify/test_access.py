@@ -13,7 +13,7 @@ import redis
 from topologies.security.acl_rules import SLOT_MIGRATION
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Refused, endpoint
-from topologies.servers.probe_login import try_login
+from topologies.servers.probe_login import accepts_login
 from topologies.servers.replies import items, pairs
 from topologies.verify.subject import Subject
 
@@ -105,8 +105,7 @@ def assert_refused_without_password(node: Subject, command: str) -> None:
 
 @pytest.mark.parametrize("user", ["default", "app", "admin", "nobody"])
 def test_a_wrong_password_is_refused(node: Subject, user: str) -> None:
-    with stranger(node) as client, pytest.raises(redis.AuthenticationError, match=r"WRONGPASS|invalid"):
-        try_login(client, user, secrets.token_hex(8))
+    assert not accepts_login(endpoint(node.entry), user, secrets.token_hex(8), node.access.inventory.ca)
 
 
 @pytest.mark.only_if.with_args(lambda inventory: inventory.has_password_only_login)

@@ -6,8 +6,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import ClassVar
 
-import redis
-
 from topologies.drills import steady_state
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
@@ -15,9 +13,8 @@ from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import observe
 from topologies.progress import Report
 from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
-from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Fleet, endpoint
-from topologies.servers.probe_login import try_login
+from topologies.servers.probe_login import accepts_login
 from topologies.servers.replies import info_fields, text
 from topologies.servers.tls_handshake import certificate_of, fingerprint_at
 from topologies.spec.durations import seconds_of
@@ -187,9 +184,4 @@ class RotateAuthority(RotateCertificates):
 def _can_log_in(access: Access, node: NodeEntry) -> bool:
     """Try the password of `app`. An own password is not rotated, so that of `monitor` then takes its place."""
     user = "monitor" if APPLICATION_USER in access.inventory.own_password_users else APPLICATION_USER
-    with open_client(endpoint(node), None, "", ca=access.inventory.ca, protocol=2) as client:
-        try:
-            try_login(client, user, access.credentials.password(user))
-        except redis.AuthenticationError:
-            return False
-    return True
+    return accepts_login(endpoint(node), user, access.credentials.password(user), access.inventory.ca)
