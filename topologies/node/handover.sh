@@ -184,18 +184,21 @@ release_endpoints() {
 
 may_succeed() { is_synced "$1" && ! is_stopping "$1"; }
 
-# Nobody is saved as a replica until the successor is saved as primary, so the files of a stack always name a primary.
+# The order leaves files that name one primary wherever it is cut short. The other replicas move first, so that none of them confirms
+# this node against the successor. This node is saved as a replica last, when the successor is saved as primary.
+# shellcheck disable=SC2034,SC2046,SC2086 # `send` reads reply_seconds; one argument for each address
 hand_over_replication() {
+    local quick_replicas
+    quick_replicas=$(reply_seconds=0.3; for peer in $SHARD_PEERS; do follows_me "$peer" && echo "$peer"; done)
     pause_for_successor || return
-    obstacle="$successor was not promoted"
-    promote "$successor" may_succeed || return
+    repoint_replicas $quick_replicas
+    obstacle="$successor was not promoted, or could not save its role"
+    # Not `promote`: the successor may stop before it can be asked again, and a transaction would hide a failure to save.
+    change "$successor" "$PORT" may_succeed 'REPLICAOF NO ONE' 'CONFIG REWRITE' || return
     release_endpoints
-    obstacle="$successor could not save its role"
-    [ "$(ask admin "$successor" "$PORT" CONFIG REWRITE)" = OK ] || return
-    # shellcheck disable=SC2046,SC2086 # one argument for each address
-    repoint_replicas $(printf '%s\n' $SHARD_PEERS $replicas | sort -u)
     me REPLICAOF "$successor" "$LINK_PORT" >/dev/null
     me CONFIG REWRITE >/dev/null
+    repoint_replicas $(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}")
 }
 
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }

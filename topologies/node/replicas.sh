@@ -52,7 +52,7 @@ promote() { set_role "$1" "$2" 'NO ONE' && is_primary "$1"; }
 # repoint NODE PRIMARY CHECK
 repoint() { set_role "$1" "$3" "$2 $LINK_PORT"; }
 
-needs_repointing() { follows_me "$1" && is_primary "$successor"; }
+needs_repointing() { follows_me "$1" && { is_primary "$successor" || follows_me "$successor"; }; }
 
 # repoint_replicas NODE…: lets those that still follow this node follow `successor`.
 repoint_replicas() (

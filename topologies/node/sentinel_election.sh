@@ -106,8 +106,8 @@ lead_failover() {
     win_epoch || { epoch=$(date +%s) && win_epoch; } || return
     obstacle="$successor was not promoted in time"
     promote "$successor" may_promote || return
-    heard=$(each_voter announce)
-    repoint_replicas "$@" # also if nobody listened: whichever replica the sentinels choose then has all data
+    # The replicas are repointed even if nobody listens: whichever node the sentinels choose then has all data.
+    heard=$(each_voter announce & repoint_replicas "$@"; wait)
     obstacle="they ignored the announcement"
     [ -n "$heard" ]
 }

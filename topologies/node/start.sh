@@ -41,13 +41,13 @@ on_stop() {
         . "$config/node.env" # topology and peers may have changed since the start
         ! may_load_modules || note_modules
         if has_left; then left=yes; else hand_over; rewrite_field_expiries; fi
-        ! review_pin || reviewed=yes
+        review_pin
     fi
     kill -TERM "$server" 2>/dev/null
 }
 
 after_stop() {
-    [ -z "$reviewed" ] || [ "$status" -ne 0 ] || pin_at_stop
+    [ "$status" -ne 0 ] || pin_at_stop
     rm -f "$LAST_OFFSET"
     linger
     set_aside_unused_files
@@ -79,7 +79,7 @@ fi
 remember held continues role append_only || die "cannot write to $RUN"
 
 unset starting_shell
-stopping='' left='' reviewed=''
+stopping='' left=''
 "$@" &
 server=$!
 trap on_stop TERM INT
@@ -94,6 +94,7 @@ while :; do
 done
 [ -z "$stopping" ] || say "stopped with status $status"
 if [ "$KIND" != sentinel ]; then
+    [ "$status" -ne 0 ] || record_heartbeat clean
     if [ -n "$stopping" ]; then after_stop; else after_crash; fi
 fi
 exit "$status"

@@ -61,17 +61,3 @@ stop_watcher() {
     echo finished > "$RUN/watcher"
     [ "$state" != running ] || kill "$pid"
 }
-
-command -v complete_start >/dev/null || complete_start() {
-    [ -z "$held" ] || await_answer
-    allow_password_login
-    [ -z "$held" ] || confirm_primary
-    return 0
-}
-command -v review_files >/dev/null || review_files() {
-    due_in=$((${due_in:-0} - 1))
-    [ "$due_in" -le 0 ] || has_changed_files || return
-    if review_pin; then due_in=$REVIEW_SECONDS; else due_in=0; fi
-    prune_kept_files
-    back_up_cluster_state
-}
