@@ -84,10 +84,10 @@ NO_AOF = (Setting("data", "appendonly", "no"),)
 RDB_ONLY = (
     Command("data", ("PING",), undo=("CONFIG", "REWRITE")),  # taken back last, when the setting is back
     Setting("data", "appendonly", "no"),
-    # A node that loses a log which it should have waits for a replica with newer data. This one does not know of any.
     Command("data", ("CONFIG", "REWRITE")),
     Command("data", ("SAVE",)),
     Shell("data", "rm -rf /data/appendonlydir"),
+    Shell("primaries", "touch /data/start-anyway"),  # else it would first get the newer data back from a replica
 )
 WRONG = "not-the-password"
 

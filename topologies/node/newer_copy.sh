@@ -81,7 +81,10 @@ is_beyond_files() {
     [ -n "$latest" ] || return
     [ -e "$HISTORIES/$3" ] || return 0
     read -r bytes _ offset noise < "$HISTORIES/$3" && [ -n "$noise" ] || return
-    [ "$1" = log ] || { [ "$3" = "$latest" ] && [ "$2" -ge "$offset" ]; return; }
+    if [ "$1" = snapshot ] || [ "$bytes" -eq 0 ]; then # no log was written, whatever server.conf says
+        [ "$3" = "$latest" ] && [ "$2" -ge "$offset" ]
+        return
+    fi
     grown=$(($(log_bytes "$DATA") - bytes))
     [ "$grown" -ge 0 ] || [ "$3" = "$latest" ] || return # the log was rewritten in a later history
     # Since the last sample, WAIT and PUBLISH may have added as much to the stream as the writes did.
@@ -163,10 +166,9 @@ promote_stand_in() {
 yield_to_newer_copy() {
     local kind began waited=0 patience=0 views successor reason said=''
     kind=$(kind_of_files)
-    [ -n "$kind" ] || return 0
     [ -z "$SHARD_PEERS" ] || ! was_primary || ! may_be_behind || patience=$FAILOVER_BOUND_SECONDS
     began=$(seconds)
-    until [ -e "$START_ANYWAY" ]; do
+    while [ -n "$kind" ] && [ ! -e "$START_ANYWAY" ]; do
         views=$(copy_views "$(possible_followers)")
         successor=$(newer_replica "$kind" "$views")
         if [ -n "$successor" ]; then reason=$(still_holds "$successor"); else reason=$(why_not_start "$kind" "$views" "$waited"); fi

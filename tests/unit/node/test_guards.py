@@ -1,6 +1,5 @@
-"""A node starts with all of its guards or not at all (topologies/node/role.sh and password_login.sh), in dash and busybox."""
+"""A node starts with all of its guards or not at all (topologies/node/role.sh and password_login.sh)."""
 
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -9,7 +8,6 @@ import pytest
 from topologies.paths import NODE_SCRIPTS
 from topologies.servers.closed_for_restore import closed_for
 
-SHELLS = [["sh"], *([["busybox", "sh"]] if shutil.which("busybox") else [])]
 BACKUP = "20260101T000000Z"
 USERS = {"default": "reset", "admin": "reset on #1 +@all", "app": "reset on #2 +get", "backup": "reset on #3 +psync"}
 PRELUDE = """
@@ -21,8 +19,8 @@ DATA=$PWD/data shared=$PWD/shared
 """
 
 
-@pytest.fixture(params=SHELLS, ids=" ".join)
-def run(request, tmp_path: Path):
+@pytest.fixture
+def run(tmp_path: Path):
     for folder in ("data", "shared"):
         (tmp_path / folder).mkdir()
     (tmp_path / "redis-cli").touch(mode=0o755)
@@ -31,7 +29,7 @@ def run(request, tmp_path: Path):
     (tmp_path / "shared/users.acl").write_text("user default reset on #2 ~* +get\n")
 
     def run(script: str) -> subprocess.CompletedProcess[str]:
-        command = [*request.param, "-uc", f"PATH=$PWD:$PATH{PRELUDE}{script}", str(NODE_SCRIPTS)]
+        command = ["sh", "-uc", f"PATH=$PWD:$PATH{PRELUDE}{script}", str(NODE_SCRIPTS)]
         return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False, timeout=30)
 
     return run

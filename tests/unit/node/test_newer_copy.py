@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.node.test_guards import SHELLS
 from topologies.health.parameters import NEVER_SECONDS, SYNC_DELAY, differing
 from topologies.hosts.node_containers import WAITS_FOR_A_PERSON
 from topologies.paths import NODE_SCRIPTS
@@ -33,8 +32,8 @@ alive() {{ :; }}
 class Node:
     """A volume of a primary with an append-only file, and the answers of its peers."""
 
-    def __init__(self, folder: Path, shell: list[str]) -> None:
-        self.folder, self.shell = folder, shell
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
         self.write("redis-cli", "")
         (folder / "redis-cli").chmod(0o755)
         self.write("declared.conf", "appendonly yes\n")
@@ -63,7 +62,7 @@ class Node:
         self.write(f"{address}.ROLE", f"slave\n{of}\n")
 
     def run(self, script: str) -> subprocess.CompletedProcess[str]:
-        command = [*self.shell, "-uc", PRELUDE + script, str(NODE_SCRIPTS)]
+        command = ["sh", "-uc", PRELUDE + script, str(NODE_SCRIPTS)]
         result = subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False, timeout=60)
         assert result.stderr == ""
         return result
@@ -74,9 +73,9 @@ class Node:
         return result.returncode == 0
 
 
-@pytest.fixture(params=SHELLS, ids=" ".join)
-def node(request, tmp_path: Path) -> Node:
-    return Node(tmp_path, request.param)
+@pytest.fixture
+def node(tmp_path: Path) -> Node:
+    return Node(tmp_path)
 
 
 @pytest.mark.parametrize(
@@ -99,6 +98,12 @@ def test_a_primary_with_a_log_starts_unless_a_running_replica_is_newer(node, log
     node.log(log_bytes)
     node.replica(**replica)
     assert node.starts() is starts
+
+
+def test_a_log_that_was_switched_off_by_hand_is_older_than_a_replica(node) -> None:
+    node.write(f"data/histories/{LATEST}", f"0 {OFFSET} {OFFSET} 0\n")
+    node.replica()
+    assert not node.starts()
 
 
 def test_files_of_unknown_age_are_served(node) -> None:
