@@ -82,7 +82,7 @@ def bring_up(
         finally:
             StateGuard.of(stack).save()
         if code == ExitCode.INTERRUPTED:
-            _report(f"interrupted; {again} continues from here")
+            _report(f"interrupted; {again} continues from here, and until then a node may be missing")
             return code
         clean_former_places(stack, spec, state)
         finish_healing(state, engines, _report, lambda: [stack.access()])

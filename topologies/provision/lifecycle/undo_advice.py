@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from topologies.errors import CheckFailed, InvalidInput
+from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.stack.stack import Changes, Stack
 from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
 
@@ -27,7 +27,7 @@ def with_advice(advice: str) -> Iterator[None]:
     """Add a line to the refusals that are raised in the block."""
     try:
         yield
-    except (CheckFailed, InvalidInput) as error:
+    except (CheckFailed, InvalidInput, Unreachable) as error:
         if advice:
             error.args = (f"{error}\n{advice}",)
         raise
