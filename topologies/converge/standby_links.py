@@ -57,11 +57,16 @@ def _require_fit(stack: str, spec: Spec, source: Source, needs_all_nodes: bool =
         require_fits_server(stack, spec, source.name, primary, len(source.addresses))
 
 
-def _replacement(site: Site, observation: Observation) -> TwoPrimaries | None:
-    """Both sites' claims, if the other site has a primary and was promoted after this one. Raises ToolkitError."""
+def _two_primaries(site: Site, observation: Observation) -> TwoPrimaries | None:
+    """The claims of both sites, if the other site has a primary. Raises ToolkitError."""
     records = site.read(answering(observation))
     other = other_site(site.access, records)
-    both = compare_sites(site.name, records, other, observe(other.access)) if other else None
+    return compare_sites(site.name, records, other, observe(other.access)) if other else None
+
+
+def _replacement(site: Site, observation: Observation) -> TwoPrimaries | None:
+    """Like `_two_primaries`, but only if the other site was promoted after this one."""
+    both = _two_primaries(site, observation)
     return both if both and both.outdated == site.name else None
 
 
@@ -269,13 +274,13 @@ def await_standby_after_restore(access: Access, report: Report) -> None:
 
 
 def has_outdated_link(access: Access) -> bool:
-    """Whether a standby lacks the other site's current addresses, CA or password, or a replaced site must become a standby."""
+    """Whether a standby lacks the other site's current addresses, CA or password, or both sites have a primary."""
     if not can_be_site(access.inventory.declared):
         return False
     observation = observe(access)
     try:
         if not observation.is_standby:
-            return _replacement(Site(access), observation) is not None
+            return _two_primaries(Site(access), observation) is not None
         records = Site(access).read(answering(observation))
         other = other_site(access, records)
         source = Source.of(other.access) if other else foreign_source(access)
