@@ -24,7 +24,7 @@ link_files() {
 
 # The note says of the pinned files:
 #   history   their replication id
-#   content   `keys`, or `empty:BYTES` if the server had none when its log had that size
+#   content   `keys`; `empty:BYTES` if the server had none when its log had that size; or `restored`, which the backup still has
 #   received  `replica`; or for a primary the bytes that it has received as a replica since its start, and `final` after a clean stop
 #   parent    OFFSET@ID, the history from which the server's own branched off, or `none`; on a second line, which release 0.4 ignores
 # These two functions use the caller's variables of those names.
@@ -54,7 +54,7 @@ is_pin_current() {
 keep_pinned_files() {
     local history content received parent folder
     read_note
-    has_files "$PINNED" && [ "$content" != "empty:$(log_bytes "$PINNED")" ] || return 0
+    has_files "$PINNED" && [ "$content" != "empty:$(log_bytes "$PINNED")" ] && [ "$content" != restored ] || return 0
     [ -z "${1:-}" ] || echo "$1" > "$PINNED/verdict" || return
     while folder=$KEPT/$(date -u +%Y%m%dT%H%M%SZ) && [ -e "$folder" ]; do sleep 0.2; done
     mkdir -p "$KEPT" && mv "$PINNED" "$folder" || return
@@ -203,6 +203,7 @@ pin_at_start() {
         continues=$(cut -d ' ' -f 2 "$HISTORIES/$history.vouched") # what the log has gained since then is no part of that history
     fi
     received=0
+    ! is_being_restored || content=restored # the restore may open this node before its first review
     mkdir -p "$HISTORIES" && true > "$RUNNING" && rm -f "$HISTORIES"/*.reached || return
     # shellcheck disable=SC2012,SC2046 # the names are ids
     (cd "$HISTORIES" && rm -f $(ls -t | sed "1,${MOST_RECORDS}d"))

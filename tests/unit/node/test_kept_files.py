@@ -122,6 +122,11 @@ def test_a_new_manifest_for_the_same_log_replaces_nothing(run, meanwhile: str, e
     assert verdicts(tmp_path) == expected
 
 
+def test_a_replica_that_a_restore_opens_right_after_its_sync_keeps_nothing(run, tmp_path: Path) -> None:
+    run('save restored; touch "$DATA/fenced"; pin_at_start; save synced; rm "$DATA/fenced"; review_pin', INFO=AFTER)
+    assert kept(tmp_path) == []
+
+
 def test_the_files_of_an_earlier_release_are_kept(run, tmp_path: Path) -> None:
     run("save before; pin_at_start; save after; review_pin", INFO=AFTER)
     assert kept(tmp_path) == ["before"]
