@@ -35,6 +35,11 @@ def failover_problems(observation: Observation, inventory: Inventory) -> Iterato
     if lacks_voters(inventory, len(voters)):
         text = f"slots are owned by only {plural(len(voters), 'shard')}, and {WHY_THREE}"
         yield PlainProblem("too_few_voters", voters, text, remedy=RESHARD)
+    for shard in live_shards(observation, inventory).values():
+        owners = tuple(name for name in voters if name in shard.primaries)
+        if len(owners) > 1 and not slots.claimed_twice:
+            text = f"{' and '.join(owners)} of shard {shard.number} each own slots, so none can be a replica of another"
+            yield PlainProblem("split_shard", owners, text, remedy=RESHARD)
     yield from _too_few_replicas(slots, voters)
 
 

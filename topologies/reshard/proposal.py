@@ -1,6 +1,7 @@
 """What would move for a goal, and what speaks against it. Looks at the cluster once and changes nothing."""
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from topologies.errors import CheckFailed, InvalidInput
@@ -59,23 +60,43 @@ class Proposal:
 
 
 def weights_for(cluster: ClusterSlots, declared: Mapping[str, float]) -> dict[str, float]:
-    """The weight of every primary: 1, or what `declared` says for a node or for the number of a shard.
+    """The weight of each shard's primary: 1, or what `declared` says for one of its nodes or for its number.
 
-    A replica's name stands for its primary. Raises UsageError for an unknown node, InvalidInput for an unknown shard.
+    A shard has one share, however many of its nodes call themselves primary: a replica that has lost its volume does so too.
+    A second primary that owns slots gives them away. Raises UsageError for an unknown node, InvalidInput for an unknown shard.
     """
-    weights = dict.fromkeys(cluster.primaries, 1.0)
-    shards = live_shards(cluster.observation, cluster.inventory)
+    leaders = _leaders(cluster, emptied={name for name, weight in declared.items() if not weight})
+    owners = set(cluster.owners.values())
+    weights = {name: float(name in leaders.values()) for name in cluster.primaries if name in owners or name in leaders.values()}
     for word, weight in declared.items():
         if word.isdigit():
-            shard = shards.get(int(word))
-            names = [name for name in cluster.primaries if shard and name in shard.primaries]
-            if not names:
+            if int(word) not in leaders:
                 raise InvalidInput(f"stack {cluster.inventory.stack} has no primary in shard {word}; name a node instead")
-        else:
-            cluster.inventory.node(word)
-            names = [cluster.current_primary_for(word)]
-        weights.update(dict.fromkeys(names, weight))
+            weights[leaders[int(word)]] = weight
+            continue
+        cluster.inventory.node(word)
+        name = cluster.current_primary_for(word)
+        if name in leaders.values():
+            weights[name] = weight
+        elif weight:
+            number, stack = cluster.shard_of[name].number, cluster.inventory.stack
+            raise InvalidInput(
+                f"{name} gets no slots, because it is a second primary in shard {number}; "
+                f"`redis-topologies status --stack {stack}` says what makes it a replica again"
+            )
     return weights
+
+
+def _leaders(cluster: ClusterSlots, emptied: Collection[str]) -> dict[int, str]:
+    """One primary for each shard that has any, by the shard's number. Of several, it is the one that keeps most slots."""
+    counts = Counter(cluster.owners.values())
+    shards = live_shards(cluster.observation, cluster.inventory).values()
+    found = {shard.number: [name for name in shard.primaries if name in cluster.primaries] for shard in shards}
+    return {
+        number: max(names, key=lambda name: (0 if name in emptied else counts[name], counts[name]))
+        for number, names in found.items()
+        if names
+    }
 
 
 def propose(

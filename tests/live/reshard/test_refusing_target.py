@@ -165,11 +165,31 @@ def test_a_move_that_ends_failover_needs_consent_and_is_a_problem_until_it_is_un
     assert len(set(look(access).owners.values())) == 3
     stack.script("reshard", "--weights", "3=0", "--without-failover").ok()
     await_working_nodes(access)
-    (problem,) = json.loads(stack.script("status", "--json").failed(ExitCode.MISSED).output)["problems"]
+    problem, *_ = json.loads(stack.script("status", "--json").failed(ExitCode.MISSED).output)["problems"]
     assert (problem["kind"], problem["remedy"]) == ("too_few_voters", f"redis-topologies reshard --stack {stack.name}")
     live = look(access)
     for name in live.shard_of["node-3-1"].replicas + live.shard_of["node-3-1"].primaries:  # as `redis-cli` leaves such a shard
         ask(access, name, "CLUSTER", "REPLICATE", live.node_id(live.owners[0]))
     await_working_nodes(access)
     stack.script("reshard").ok().says("becomes the primary of shard 3 again")
+    stack.wait_healthy(access, 30)
+
+
+def test_a_replica_that_has_become_a_primary_gets_no_slots_and_gives_away_those_that_it_has(stack, access, ends):
+    source, _ = ends
+    (replica,) = look(access).replicas_of(source)
+    ask(access, replica, "CLUSTER", "RESET", "HARD")
+    entry = access.inventory.node(source)
+    ask(access, replica, "CLUSTER", "MEET", entry.address, entry.port, entry.bus_port)
+
+    def unaware():
+        live = look(access)
+        return ", ".join(name for name, view in live.views.items() if not view.knows(live.node_id(replica)) or not view.state_ok)
+
+    wait_until("all nodes to know it", unaware, 30)
+    assert replica not in propose(access, {source: 2.0}).owners_afterwards
+    carry_out(access, plan(access, source, replica))
+    stack.script("status").failed(ExitCode.MISSED).says("each own slots", f"reshard --stack {stack.name}")
+    stack.script("reshard").ok()
+    stack.script("repair")  # it also reports the kept files of earlier tests
     stack.wait_healthy(access, 30)

@@ -25,6 +25,13 @@ def test_a_shard_without_slots_leaves_too_few_primaries_to_vote():
     assert problem.remedy == "redis-topologies reshard --stack {stack}"
 
 
+def test_a_replica_that_was_given_slots_has_to_give_them_away():
+    inventory = inventory_of("cluster")
+    split = grouped(inventory, own_primaries(inventory) | {"node-1-2": "node-1-2"})
+    (problem,) = failover_problems(observed(inventory, split), inventory)
+    assert (problem.kind, problem.nodes) == ("split_shard", ("node-1-1", "node-1-2"))
+
+
 def test_a_silent_primary_is_left_to_other_problems():
     cluster = simulated()
     cluster.members["node-3-1"].up = False
