@@ -36,8 +36,8 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
             else "redis-topologies restore --stack {stack}"
         )
         found.append(PlainProblem("closed", closed, closed_reason(observation), StackState.DOWN, remedy))
+    found += failover_problems(observation, inventory)  # first: their advice must be followed before `up` can help
     found += shape_problems(observation, inventory)
-    found += failover_problems(observation, inventory)
     found += (
         _full_memory(node.name, max(node.info.used_memory_bytes, node.info.maxmemory_bytes))
         for node in observation.nodes
