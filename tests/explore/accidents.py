@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from itertools import count
+from itertools import count, islice
 
 from docker.errors import APIError
 from docker.models.containers import Container
@@ -19,9 +19,8 @@ from topologies.stack.inventory import NodeEntry
 DEADLY = ("stop", "kill", "crash", "wipe", "remove", "roll-back")
 LOSS_OF_FILES = ("wipe", "remove", "roll-back")
 BACK_AT_ONCE = ("wipe", "roll-back")
-FILLER_SIZES = (2**20, 2**16, 2**10)
-MOST_FILLERS = 40
-"""Of each size. A server that evicts is never full."""
+FILLERS = (*[(2**18, 32)] * 5, (2**12, 200), (2**6, 500))
+"""Batches of keys, as bytes and count: more than `maxmemory`, and then small ones for the last gaps."""
 
 
 class Accidents:
@@ -156,10 +155,8 @@ class Accidents:
         self._has_fillers = True
         for primary in [node for node in site.primaries() if node.name == nodes[0].name]:
             keys = (key for number in count() if owns(primary, key := f"filler:{number}"))
-            for size in FILLER_SIZES:
-                for _ in range(MOST_FILLERS):
-                    if not self._application.offer([("SET", next(keys), bytes(size), "EX", 3600)]):
-                        break
+            for size, number in FILLERS:
+                self._application.offer([("SET", key, bytes(size), "EX", 3600) for key in islice(keys, number)])
 
 
 def _ends_lag(site: Site, node: NodeEntry) -> bool:

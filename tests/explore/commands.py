@@ -91,9 +91,13 @@ def _holds_the_first_keys(change: Change) -> bool:
     return change.first_keys <= change.after.keys
 
 
+def _has_grown(change: Change) -> bool:
+    return change.after.slots(1) > change.after.slots(2) + 1
+
+
 def _keeps_its_rate(change: Change) -> bool:
     moved = change.after.ballast_bytes.get(1, 0) - change.before.ballast_bytes.get(1, 0)
-    return change.after.slots(1) > change.after.slots(2) and change.seconds >= 0.7 * moved / (RATE_MB * 2**20)
+    return _has_grown(change) and change.seconds >= 0.7 * moved / (RATE_MB * 2**20)
 
 
 CLUSTER = {"topology": ("cluster",)}
@@ -121,7 +125,7 @@ COMMANDS = {
         ("down --stack {stack}", "up --stack {stack}"), "there is a primary", _has_primary,
         {"persistence": ("aof", "rdb", "both")}, "containers",
     ),
-    "grow-shard": _reshard("--weights 1=2", "shard 1 has the most slots", lambda change: change.after.slots(1) > 8000),
+    "grow-shard": _reshard("--weights 1=2", "shard 1 has the most slots", _has_grown),
     "empty-shard": _reshard("--weights 1=2,3=0", "shard 3 has no slots", lambda change: change.after.slots(3) == 0),
     "reshard-slowly": _reshard(f"--weights 1=3,2=2,3=1 --rate-mb {RATE_MB}", "the data moved within the rate", _keeps_its_rate),
     "switchover": Command(

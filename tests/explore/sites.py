@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from ipaddress import ip_network
 from pathlib import Path
 
 from docker.errors import APIError, NotFound
@@ -96,7 +97,8 @@ def declared_sites(scenario: Scenario, release: Path) -> Iterator[Sites]:
         return [f"{name}-a", f"{name}-b"] if has_standby else [name]
 
     if has_standby:  # both sites are on this Docker engine, and reach each other's published ports through its default bridge
-        spec["network"] = {"address": engine().api.inspect_network("bridge")["IPAM"]["Config"][0]["Gateway"]}
+        bridge = engine().api.inspect_network("bridge")["IPAM"]["Config"][0]
+        spec["network"] = {"address": bridge.get("Gateway") or str(ip_network(bridge["Subnet"])[1])}
     with tempfile.TemporaryDirectory(prefix="explore-") as home, contextlib.ExitStack() as cleanup:
         folder = Path(home)
         (folder / "state").mkdir()

@@ -9,8 +9,8 @@ from tests.explore.judges import MOST_ADVISED
 from topologies.errors import ExitCode
 
 PAUSE_SECONDS = 3
-LOOKS_BEFORE_A_COMMAND, LOOKS_BEFORE_A_LOSS, LOOKS_BEFORE_GIVING_UP = 1, 4, 8
-"""Much heals by itself. The user waits a little before any command, and longer the more is at stake."""
+LOOKS_AFTER_A_SUCCESS, LOOKS_BEFORE_A_LOSS, LOOKS_BEFORE_GIVING_UP = 1, 3, 6
+"""Much heals by itself, so the user looks again after a pause, and more often the more is at stake."""
 ONLY_SHOW = frozenset({"status", "logs", "doctor", "drift", "ls", "cli", "connection", "list", "--dry-run", "--plan", "--help"})
 
 
@@ -39,6 +39,7 @@ def follow_advice(
     """
     tried: dict[tuple[frozenset[str], str], bool] = {}  # whether a command has succeeded for these kinds of problems
     of_refusal: Sequence[Advice] = ()
+    has_succeeded = False
 
     def next_advice(status: Status) -> Advice | None:
         untried = (advice for advice in (*of_refusal, *status.advice) if (status.kinds, advice.command) not in tried)
@@ -46,7 +47,7 @@ def follow_advice(
 
     for _ in range(MOST_ADVISED + 2):
         status, looks = look(), 0
-        while status.problems and looks < _patience(next_advice(status)):
+        while status.problems and looks < _patience(next_advice(status), has_succeeded):
             sleep(PAUSE_SECONDS)
             status, looks = look(), looks + 1
         if not status.problems or (advice := next_advice(status)) is None:
@@ -54,15 +55,17 @@ def follow_advice(
         ran = type_(advice)
         if ran.code in (None, ExitCode.BROKEN):
             break
-        if ran.code == ExitCode.OK:  # what was refused may work now
-            tried = {attempt: True for attempt, has_succeeded in tried.items() if has_succeeded}
+        if has_succeeded := ran.code == ExitCode.OK:  # what was refused may work now
+            tried = {attempt: True for attempt in tried if tried[attempt]}
         if ran.code != ExitCode.BUSY:
-            tried[status.kinds, advice.command] = ran.code == ExitCode.OK
+            tried[status.kinds, advice.command] = has_succeeded
         of_refusal = ran.advice
     return Recovered(look().problems)
 
 
-def _patience(advice: Advice | None) -> int:
+def _patience(advice: Advice | None, is_after_success: bool) -> int:
     if advice is None:
         return LOOKS_BEFORE_GIVING_UP
-    return LOOKS_BEFORE_A_LOSS if advice.gives_up_data else LOOKS_BEFORE_A_COMMAND
+    if advice.gives_up_data:
+        return LOOKS_BEFORE_A_LOSS
+    return LOOKS_AFTER_A_SUCCESS if is_after_success else 0
