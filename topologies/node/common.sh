@@ -38,11 +38,11 @@ seconds() { echo $(($(now_ms) / 1000)); }
 
 # await SECONDS CONDITION…: false if the condition does not hold within that time.
 await() {
-    local until_ms=$(($(now_ms) + $1 * 1000))
+    local until_ms=$(($(now_ms) + $1 * 1000)) polls=0
     shift
     until "$@"; do
         [ "$(now_ms)" -lt "$until_ms" ] || return 1
-        sleep 0.02
+        if [ $((polls += 1)) -le 25 ]; then sleep 0.02; else sleep 0.1; fi
     done
 }
 

@@ -75,7 +75,7 @@ hand_over() {
     local deadline began_ms last_history last_offset replicas voters obstacle
     deadline=$(($(seconds) + HANDOVER_SECONDS))
     mark_stopping
-    [ -n "$PEERS" ] && is_primary 127.0.0.1 || return 0
+    [ -n "$PEERS" ] && [ "$TOPOLOGY" != standalone ] && is_primary 127.0.0.1 || return 0
     in_time is_choice_made || { say "no replica became ready in $HANDOVER_SECONDS s: stopping without a successor" && return 0; }
     [ -n "$successor" ] || { say "no replica follows or all are stopping too: stopping without a successor" && return 0; }
     began_ms=$(now_ms)

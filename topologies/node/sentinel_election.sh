@@ -9,7 +9,7 @@ SENTINEL_ELECTION_MS=300 # the least that sentinels need between their first sus
 
 # voter_view SENTINEL EPOCH CANDIDATE: asks for its vote, and then for its state. Epoch 0 gets no vote. Prints nothing if it is silent, or
 #   busy: it suspects this node, runs a failover, or names another primary;
-#   unable SENTINEL: it does not reach the successor, or knows no other sentinel;
+#   blind SENTINEL: it does not reach the successor; alone SENTINEL: it knows no other sentinel;
 #   ready SENTINEL HIGHEST_EPOCH CALM_MS ID PEER VOTE: for CALM_MS it will promote nobody. PEER is "ip,port,id", VOTE "candidate,epoch".
 voter_view() {
     printf '%s\n' "SENTINEL is-master-down-by-addr $ADDRESS $LINK_PORT $2 $3" 'SENTINEL MYID' "SENTINEL MASTER $SERVICE" \
@@ -34,8 +34,9 @@ voter_view() {
         [ -n "$ip" ] && [ "$name" = PONG ] || return 0 # a timeout can cut the replies short
         case $is_calm,$sees_successor,$peer in
             ,*) echo busy ;;
-            yes,yes,?*) echo "ready $1 $highest $calm_ms $own_id $peer $vote" ;;
-            *) echo "unable $1" ;;
+            yes,,*) echo "blind $1" ;;
+            yes,yes,) echo "alone $1" ;;
+            *) echo "ready $1 $highest $calm_ms $own_id $peer $vote" ;;
         esac
     }
 }
@@ -49,11 +50,11 @@ are_enough() {
     [ $((count * 2)) -gt $# ] && [ "$count" -ge "$QUORUM" ]
 }
 
-# Sets `voters` to the views of all sentinels. False if too few answer for any failover.
+# Sets `voters` to the views of all sentinels. False if they are too few for any failover.
 find_sentinels() {
     voters=$(for sentinel in $SENTINELS; do voter_view "$sentinel" 0 nobody & done; wait)
-    obstacle="too few sentinels answer"
-    are_enough "$voters"
+    obstacle="too few sentinels answer and reach $successor"
+    are_enough "$(printf '%s\n' "$voters" | grep -v ^blind)"
 }
 
 # each_voter FUNCTION: calls it with SENTINEL, ID and PEER, for all that are ready, at the same time.

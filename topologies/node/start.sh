@@ -34,6 +34,7 @@ prepare_data_node() {
 }
 
 on_stop() {
+    is_signalled=yes
     [ -z "$stopping" ] || return 0
     stopping=yes
     if [ "$KIND" != sentinel ]; then
@@ -86,11 +87,12 @@ trap on_stop TERM INT
 remember server
 [ "$KIND" = sentinel ] || start_watcher
 
-# `wait` returns early when the trap ran, so wait again until the server itself is gone.
+# A signal ends `wait` with a status of its own. The server's status is still there, even if it has ended during the trap.
 while :; do
+    is_signalled=''
     wait "$server"
     status=$?
-    alive || break
+    [ -n "$is_signalled" ] && [ "$status" -gt 128 ] || break
 done
 [ -z "$stopping" ] || say "stopped with status $status"
 if [ "$KIND" != sentinel ]; then

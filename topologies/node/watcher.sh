@@ -9,7 +9,10 @@ task_state() {
     read -r pid 2>/dev/null < "$RUN/$1" || pid=new
     case $pid in
         new | finished) state=$pid ;;
-        *) if kill -CONT "$pid" 2>/dev/null; then state=running; else state=dead; fi ;;
+        *)
+            read -r _ _ state _ 2>/dev/null < "/proc/$pid/stat" || state=Z
+            if [ "$state" != Z ] && kill -CONT "$pid" 2>/dev/null; then state=running; else state=dead; fi
+            ;;
     esac
 }
 
