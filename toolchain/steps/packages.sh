@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the other steps need, when their programs are missing.
 #
-# usage: packages.sh [lint]   with lint: what `make lint` needs instead, so no Docker
+# usage: packages.sh [lint]   with lint: what `make check` needs instead, so no Docker
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../lib.sh"
 STEP_NAME=packages
@@ -40,7 +40,7 @@ find_missing() {
     if is_debian; then need ca-certificates test -s /etc/ssl/certs/ca-certificates.crt; fi
     need "python3 python3-venv" has_python
     if [ "$PURPOSE" = lint ]; then
-        need shellcheck has shellcheck
+        need busybox has busybox # the node scripts are tested with it
         return
     fi
     if ! has docker >/dev/null; then missing+=("$(client_package)"); fi
