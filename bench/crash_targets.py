@@ -88,6 +88,7 @@ def plain_servers(fields: Mapping[str, Any]) -> Iterator[Target]:
 
 def _server(plan: Plan, address: str, primary: str) -> list[str]:
     lines = [f"dir {DATA}", "protected-mode no", "appendonly yes", 'save ""', "repl-diskless-sync-delay 0"]
+    lines += [f"{name} {value}" for name, value in plan.spec.parameters.items()]
     if plan.spec.topology == "cluster":
         lines += ["cluster-enabled yes", f"cluster-node-timeout {plan.spec.cluster.node_timeout_seconds * 1000:.0f}"]
     elif address != primary:

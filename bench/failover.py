@@ -1,11 +1,11 @@
-"""Time without writes, and lost writes, when only the process of a primary is killed; next to plain servers."""
+"""Time without writes, and lost writes, when only the process of a primary dies; next to plain servers."""
 
 import itertools
 import statistics
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, suppress
 from dataclasses import dataclass
 from threading import Event
 from typing import Any
@@ -36,6 +36,8 @@ redis.call('MSET', unpack(words))
 """
 WRITE_PAUSE_SECONDS, RETRY_SECONDS = 0.001, 0.02
 WAIT_SECONDS = 600
+KILL, SEGFAULT, ASSERTION = "SIGKILL", "SIGSEGV", "failed assertion"
+"""After the last two a server still reports the bug, and may test its memory and write a core dump."""
 
 
 @dataclass(frozen=True)
@@ -74,10 +76,17 @@ class Writer:
 
 
 def compare(rounds: int, scale: float) -> list[Comparison]:
-    """Crash a primary at least ten times with tiny data, then `rounds` times with 1 GB and with 3 GB in its shard."""
+    """Crash a primary at least ten times with tiny data, then `rounds` times with 1 GB and with 3 GB in its shard.
+
+    With 1 GB it dies of each cause, otherwise of SIGKILL.
+    """
     rows = []
     for engine, version in ENGINES:
-        fields = {"engine": {"name": engine, "version": version}, "memory": {"maxmemory": f"{256 + 3500 * scale:.0f}mb"}}
+        fields: dict[str, Any] = {
+            "engine": {"name": engine, "version": version},
+            "memory": {"maxmemory": f"{256 + 3500 * scale:.0f}mb"},
+        }
+        fields["parameters"] = {"enable-debug-command": "yes"}
         crashes = _measure(fields, rounds, scale)
         for topology, seconds in TARGET_SECONDS.items():
             ours, plain = (crashes[topology, side] for side in SIDES)
@@ -104,6 +113,9 @@ def _measure(fields: Mapping[str, Any], rounds: int, scale: float) -> dict[tuple
                     _await_replicas(target)
                     fill(target, round(keys * scale))
                     crashes[case][f"{gigabytes * scale:g} GB"] = [_crash(target) for _ in _paced(rounds)]
+                    for cause in (SEGFAULT, ASSERTION) if gigabytes == 1 else ():
+                        time.sleep(ROUND_SECONDS)
+                        crashes[case][f"{scale:g} GB, {cause}"] = [_crash(target, cause) for _ in _paced(rounds)]
     return crashes
 
 
@@ -127,7 +139,7 @@ def _rows(name: str, ours: Sequence[Crash], plain: Sequence[Crash], target: floa
     ]
 
 
-def _crash(target: Target) -> Crash:
+def _crash(target: Target, cause: str = KILL) -> Crash:
     _await_replicas(target)
     writers = [Writer(target, target.primary), *([Writer(target, lambda: str(target.endpoint))] if target.endpoint else [])]
     stop = Event()
@@ -136,13 +148,22 @@ def _crash(target: Target) -> Crash:
         try:
             _await_writes(writers)
             before = _run_id(target)
-            docker("exec", target.containers[target.primary()], "sh", "-c", f"kill -KILL $({FIND_SERVER})", check=False)
+            _end_primary(target, cause)
             _await_writes(writers)
         finally:
             stop.set()
     if _run_id(target) == before:
         raise RuntimeError("the primary was not killed")
     return [outage.result() for outage in outages]
+
+
+def _end_primary(target: Target, cause: str) -> None:
+    address = target.primary()
+    if cause == ASSERTION:
+        with suppress(RedisError), target.connect(address) as client:
+            client.execute_command("DEBUG", "ASSERT")
+    else:
+        docker("exec", target.containers[address], "sh", "-c", f"kill -{cause[3:]} $({FIND_SERVER})", check=False)
 
 
 def _run_id(target: Target) -> str:
