@@ -91,6 +91,7 @@ nav:
       - Design decisions:
           - decisions/README.md
           - decisions/provisioning.md
+          - decisions/node-supervisor.md
           - decisions/who-may-be-primary.md
           - decisions/failover-on-crash.md
           - decisions/kept-files.md
