@@ -92,7 +92,7 @@ while :; do
     is_signalled=''
     wait "$server"
     status=$?
-    [ -n "$is_signalled" ] && [ "$status" -gt 128 ] || break
+    if [ -z "$is_signalled" ] || [ "$status" -le 128 ]; then break; fi
 done
 [ -z "$stopping" ] || say "stopped with status $status"
 if [ "$KIND" != sentinel ]; then
