@@ -12,13 +12,17 @@ ENDLESS=999999999999999999 # an offset that no history reaches
 LOG_ONLY_BYTES=23 # a SELECT, which the log may have where the stream has none; it also covers a ping
 TIMESTAMP_BYTES=34 # two annotations of aof-timestamp-enabled
 
-# note_sample NAME VALUE: takes each line of `INFO persistence replication`. It starts no process, and overwrites its line in place.
+# note_sample NAME VALUE: takes each line of `INFO persistence replication`. It starts at most one process in all, and overwrites its line in place.
 note_sample() {
     case $1:$2 in
         loading:*) sample_skipped=$2 sample_bytes=0 ;; # the first line
         master_sync_in_progress:1 | master_link_down_since_seconds:-1) sample_skipped=1 ;;
         rdb_saves:*) sample_saves=$2 ;;
         aof_current_size:* | aof_buffer_length:*) sample_bytes=$((${sample_bytes:-0} + $2)) sample_saves='' ;;
+        aof_base_size:0) # a server does not count the empty base that it has created at its first start
+            sample_first_base=${sample_first_base:-$(log_bytes "$DATA" '*.base.*')}
+            sample_bytes=$((${sample_bytes:-0} + sample_first_base))
+            ;;
         master_replid:*) sample_history=$2 ;;
         master_repl_offset:*) [ "${sample_skipped:-1}" = 1 ] || record_sample "$2" 2>/dev/null ;;
     esac

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from tests.drills.drilling import journal_of, run_drill
 from tests.live.faults import stop_together
 from tests.live.harness import Result, Stack, run
 from tests.live.ledger import Load, wait_until_durable
@@ -90,6 +91,8 @@ def fail_over_without(outages: Outages, commands: list[tuple]) -> str:
     wait_until("a successor", lambda: "" if shard & set(outages.primaries()) else "none", SETTLE_SECONDS)
     outages.start(old)
     settle(outages)
+    if outages.inventory.topology == "replication":  # back to the node that the URL names
+        outages.stack.script("switchover").ok()
     return first_primary(outages)
 
 
@@ -194,6 +197,7 @@ def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command
 def test_a_drill_removes_the_files_with_its_own_lost_writes(create, tmp_path) -> None:
     outages = create("sentinel", replicas=2, persistence=AOF)
     report = tmp_path / "report"
-    outages.stack.script("drill", "run", "isolate-primary", "--report", str(report), "--no-up").ok()
+    ran = run_drill(outages.stack, "isolate-primary", report, "--no-up", "--rate", "100")
+    assert not journal_of(ran, report).problems
     assert b"may hold writes that the stack lacks" in outages.stack.container("node-1").logs()
     assert_silent(outages)

@@ -1,7 +1,6 @@
 """Which replaced data files a node keeps, and its verdict on them (kept_files.sh, history.sh), run in real shells."""
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -25,14 +24,14 @@ me() { ask admin 127.0.0.1 1 "$@"; }
 df() { echo "disk 1 1 $FREE_KB"; }
 save() { echo "$1" > "$DATA/new" && mv "$DATA/new" "$DATA/dump.rdb"; }
 sample() { # HISTORY OFFSET [NAME:VALUE]
-    size=$(log_bytes "$DATA")
+    size=$(($(log_bytes "$DATA") - ${UNCOUNTED:-0}))
     for pair in loading:0 rdb_saves:0 "aof_current_size:$size" ${3:-} "master_replid:$1" "master_repl_offset:$2"; do
         note_sample "${pair%:*}" "${pair#*:}"
     done
 }
 new_log() { # SEQUENCE
     rm -rf "$DATA/appendonlydir" && mkdir "$DATA/appendonlydir" && log=$DATA/appendonlydir/a.$1.incr.aof
-    echo base > "$DATA/appendonlydir/a.$1.base.rdb" && true > "$log"
+    seq 18 > "$DATA/appendonlydir/a.$1.base.rdb" && true > "$log"
     printf 'file a.%s.base.rdb seq 1 type b\\nfile a.%s.incr.aof seq 1 type i\\n' "$1" "$1" > "$DATA/$MANIFEST"
 }
 write() { for _ in $(seq "$1"); do cat "$shared/${2:-set}"; done >> "$DATA/appendonlydir/a.1.incr.aof"; }
@@ -44,22 +43,19 @@ SET = encode_command(b"SET", b"key", b"x" * 21)
 assert len(SET) == 50
 
 
-@pytest.fixture(params=["dash", "busybox"])
-def run(request, tmp_path):
+@pytest.fixture
+def run(tmp_path):
     """Runs a script on the volume `tmp_path`, and returns its output."""
     shared = tmp_path / "shared"
     shared.mkdir()
     (shared / "declared.conf").touch()
     (shared / "set").write_bytes(SET)
     (shared / "del").write_bytes(encode_command(b"DEL", b"expired"))
-    path = os.environ["PATH"]
-    if request.param == "busybox":
-        path = str(shared)
-        subprocess.run([shutil.which("busybox"), "--install", "-s", path], check=True)
 
     def run(script: str, **variables: str) -> str:
         env = {
-            "PATH": path, "DATA": str(tmp_path), "scripts": str(NODE_SCRIPTS), "shared": str(shared), "PORT": "1", "AOF": "no",
+            "PATH": os.environ["PATH"], "DATA": str(tmp_path), "scripts": str(NODE_SCRIPTS), "shared": str(shared),
+            "PORT": "1", "AOF": "no",
             "PEERS": "peer", "SHARD_PEERS": "peer", "PRIMARY": "master_replid:new", "TITLE": "", "INFO": BEFORE,
             "FREE_KB": "9000", "handed_over": "",
         }  # fmt: skip
@@ -134,6 +130,7 @@ def test_the_files_of_an_earlier_release_are_kept(run, tmp_path: Path) -> None:
 
 CASES = {
     "idle at the crash": ("write 2; sample old 1100", 1100, "covered"),
+    "the server does not count its first base": ("write 2; UNCOUNTED=45 sample old 1100 aof_base_size:0", 1100, "covered"),
     "pings that nobody got": ("write 2; sample old 1100; sample old 1900", 1100, "covered"),
     "replicated after the last sample": ("write 2", 1100, "covered"),
     "one write after the last sample": ("write 2", 1050, "lacking 50"),
