@@ -24,8 +24,8 @@ from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
 from topologies.standby.compatibility import require_compatible
-from topologies.standby.record import Record, best_copy
-from topologies.standby.site import Site, answering, foreign_source, other_site
+from topologies.standby.record import Record, best_copy, recorded_site
+from topologies.standby.site import Site, answering, foreign_source, is_other_site_up, other_site
 from topologies.standby.source import Source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of, forced
 from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
@@ -152,10 +152,10 @@ def _overrule(new: _Side, records: dict[str, Record]) -> None:
     other: Site | None = None
     theirs: dict[str, Record] = {}
     try:
-        if (other := other_site(new.site.access, records)) is None:  # it is down, or the sites were separated: never pause it
-            new.site.record_promotion(new.nodes, _promotion_time(records), is_forced=True)
-            return
-        theirs = other.read(answering(observe(other.access)))
+        other = other_site(new.site.access, records)
+        if other is None and is_other_site_up(new.site.access, records):
+            return  # no `standby_of` links the two any more, so it is a stack of its own
+        theirs = other.read(answering(observe(other.access))) if other else {}
     except ToolkitError as error:
         log.info("the other site cannot be read: %s", error)
     if other:
@@ -226,7 +226,7 @@ def _records(side: _Side) -> dict[str, Record]:
     if not side.nodes:
         raise Unreachable(f"no data node of stack {side.name} answers; run `redis-topologies up --stack {side.name}`")
     records = side.site.read(side.nodes)
-    if not any(record.other_site for record in records.values()) and not (side.primary and other_site(side.site.access, records)):
+    if not (recorded_site(records) or (side.primary and other_site(side.site.access, records))):
         raise UsageError(f"stack {side.name} is no standby; to promote one of its replicas, use `redis-topologies switchover`")
     return records
 

@@ -18,7 +18,7 @@ from topologies.stack.consent import consent_command
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
 from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.record import REFUSALS
+from topologies.standby.record import REFUSALS, recorded_site
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source, read_source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites, forced
@@ -170,7 +170,7 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
     records, new = site.read(names), [name for name in names if not observation.of(name).is_standby]
     was_forced = any(record.was_forced for record in records.values())
     if was_forced or any(not observation.of(name).is_unplaced for name in new):
-        successor = next((record.other_site for record in records.values() if record.other_site), site.name)
+        successor = recorded_site(records) or site.name
         again = forced(site.name) if was_forced else f"`redis-topologies promote --stack {successor}`"
         raise CheckFailed(f"stack {site.name} has no primary, and a promotion has not reached all its nodes; run {again} again")
     try:
@@ -229,7 +229,7 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
     except ToolkitError as error:
         report(f"warning: if this stack has a standby, run `up` on that too: {error}")
         return
-    known = next((record.other_site for record in records.values() if record.other_site), None)
+    known = recorded_site(records)
     if spec.standby_of and known != spec.standby_of.stack:
         raise CheckFailed(
             f"stack {site.name} has data of its own, so it does not become a standby. Remove standby_of, or delete that data "

@@ -51,6 +51,11 @@ def parse_record(text: str) -> Record:
     )
 
 
+def recorded_site(records: Mapping[str, Record]) -> str | None:
+    """The name of the other site, if any node knows one."""
+    return next((record.other_site for record in records.values() if record.other_site), None)
+
+
 def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:
     """The node to promote without the other site; None when none has a whole copy.
 

@@ -22,7 +22,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
 from topologies.stack.stack import DeployedAccess, Project, Stack
-from topologies.standby.record import Record, parse_record
+from topologies.standby.record import Record, parse_record, recorded_site
 from topologies.standby.source import Source, read_source
 
 FOLDER = f"{DATA}/site"
@@ -102,9 +102,15 @@ def other_site(access: Access, records: Mapping[str, Record]) -> Site | None:
     project = _project(access)
     if source := access.inventory.declared.standby_of:
         return None if source.is_managed_elsewhere else Site((project or find_project(source.stack)).stack(source.stack).access())
-    if name := next((record.other_site for record in records.values() if record.other_site), None):
+    if name := recorded_site(records):
         return _standby_site((project or find_project(name)).stack(name), access.inventory.stack)
     return _search_standby(access.inventory.stack, project)
+
+
+def is_other_site_up(access: Access, records: Mapping[str, Record]) -> bool:
+    """Whether this project has deployed the stack that the nodes know as the other site. Raises NoStack without its state."""
+    name = recorded_site(records)
+    return name is not None and "inventory" in (_project(access) or find_project(name)).stack(name).outputs()
 
 
 def _search_standby(source: str, project: Project | None) -> Site | None:
