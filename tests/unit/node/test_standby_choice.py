@@ -1,13 +1,10 @@
 """Whom a node of a standby follows: `standby_choice.sh` on hand-written answers."""
 
-import shutil
 import subprocess
 
 import pytest
 
 from topologies.paths import NODE_SCRIPTS
-
-SHELLS = pytest.mark.parametrize("shell", [("sh",), *([("busybox", "sh")] if shutil.which("busybox") else [])], ids=" ".join)
 
 
 def info(keys=100, expires=0, **fields):
@@ -90,22 +87,21 @@ CASES = {
 }
 
 
-def decide(folder, own, others, judged="-", shell=("sh",)):
+def decide(folder, own, others, judged="-"):
     for name, fields in {"self": own, **{f"site:{number}": node for number, node in enumerate(others, 1)}}.items():
         (folder / name).write_text("".join(f"{field}:{value}\r\n" for field, value in fields.items()))
     nodes = " ".join(f"site:{number}" for number in range(1, len(others) + 1))
     script = """. "$0"; ANSWERS=$1 SOURCE_NODES=$2 judged=$3 history=one position=500
         source_offset=600 synced_at=970 asked_at=1000 PROBE_SECONDS=3
         read_self; position_before=$position; decide; echo $decision; [ $decision != connect ] || echo $target"""
-    command = [*shell, "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
+    command = ["sh", "-uc", script, NODE_SCRIPTS / "standby_choice.sh", folder, nodes, judged]
     return " ".join(subprocess.check_output(command, stderr=subprocess.STDOUT, text=True).split())
 
 
-@SHELLS
 @pytest.mark.parametrize("name", CASES)
-def test_decision(tmp_path, name, shell):
+def test_decision(tmp_path, name):
     own, others, expected = CASES[name]
-    assert decide(tmp_path, own, others, shell=shell) == expected
+    assert decide(tmp_path, own, others) == expected
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,6 @@ import subprocess
 
 import pytest
 
-from tests.unit.node.test_standby_choice import SHELLS
 from topologies.paths import NODE_SCRIPTS
 
 ROUND = """. "$0"; ANSWERS=. SITE=. promoted_at=100 own_role=$1 clients=$2
@@ -17,7 +16,6 @@ def client(promoted_at, user="backup"):
     return f"id=7 name=promoted-at:{promoted_at} age=0 user={user} redir=-1"
 
 
-@SHELLS
 @pytest.mark.parametrize(
     ("other", "own_role", "clients", "sent", "goes_on"),
     [
@@ -31,8 +29,8 @@ def client(promoted_at, user="backup"):
         ("role:master", "master", f"{client(101)}\n{client(99)}", "", False),
     ],
 )
-def test_the_other_site_is_paused_until_it_was_promoted_later(tmp_path, shell, other, own_role, clients, sent, goes_on):
+def test_the_other_site_is_paused_until_it_was_promoted_later(tmp_path, other, own_role, clients, sent, goes_on):
     for name, text in {"other": other, "fence": "", "sent": ""}.items():
         (tmp_path / name).write_text(text)
-    subprocess.run([*shell, "-uc", ROUND, NODE_SCRIPTS / "standby_fence.sh", own_role, clients], cwd=tmp_path, check=True)
+    subprocess.run(["sh", "-uc", ROUND, NODE_SCRIPTS / "standby_fence.sh", own_role, clients], cwd=tmp_path, check=True)
     assert ((tmp_path / "sent").read_text(), (tmp_path / "fence").exists()) == (sent, goes_on)

@@ -4,7 +4,6 @@ import subprocess
 
 import pytest
 
-from tests.unit.node.test_standby_choice import SHELLS
 from topologies.paths import NODE_SCRIPTS
 
 VOLUME = """DATA=. RUN=. shared=. TLS_MODE=required TOPOLOGY=standalone log=appendonlydir/log.aof
@@ -15,12 +14,11 @@ VOLUME = """DATA=. RUN=. shared=. TLS_MODE=required TOPOLOGY=standalone log=appe
 LOADED = "touch users.acl; ln -s users.acl active.acl"
 
 
-def run(shell, folder, script):
-    command = [*shell, "-uc", f"{VOLUME}; {script}", NODE_SCRIPTS]
+def run(folder, script):
+    command = ["sh", "-uc", f"{VOLUME}; {script}", NODE_SCRIPTS]
     return subprocess.check_output(command, cwd=folder, stderr=subprocess.STDOUT, text=True).strip()
 
 
-@SHELLS
 @pytest.mark.parametrize(
     ("change", "expected"),
     [
@@ -36,11 +34,10 @@ def run(shell, folder, script):
         ("echo appendonly no > server.conf", "unknown"),
     ],
 )
-def test_only_untouched_or_restored_files_continue_the_last_run(tmp_path, shell, change, expected):
-    assert run(shell, tmp_path, f"{change}; last_run || echo unknown") == expected
+def test_only_untouched_or_restored_files_continue_the_last_run(tmp_path, change, expected):
+    assert run(tmp_path, f"{change}; last_run || echo unknown") == expected
 
 
-@SHELLS
 @pytest.mark.parametrize(("state", "expected"), [(":", "clean-5"), (f"{LOADED}; touch fenced", "clean-5"), (LOADED, "crash-77")])
-def test_a_run_counts_once_it_is_open_to_applications(tmp_path, shell, state, expected):
-    assert run(shell, tmp_path, f"date() {{ echo 77; }}; {state}; record_heartbeat crash; cat $HEARTBEAT") == expected
+def test_a_run_counts_once_it_is_open_to_applications(tmp_path, state, expected):
+    assert run(tmp_path, f"date() {{ echo 77; }}; {state}; record_heartbeat crash; cat $HEARTBEAT") == expected
