@@ -49,7 +49,7 @@ engine_process() { processes dockerd | grep -xF -- "$(cat /var/run/docker.pid 2>
 
 # remove_stale FILE NAME: removes a pid file unless its process runs and is called NAME.
 remove_stale() {
-    if [ -e "$1" ] && ! processes "$2" | grep -qxF -- "$(cat "$1")"; then rm -f "$1"; fi
+    if [ -e "$1" ] && ! processes "$2" | grep -xF -- "$(cat "$1")" >/dev/null; then rm -f "$1"; fi
 }
 
 # A killed engine leaves pid files and sockets behind. Their process ids may belong to other programs by now.

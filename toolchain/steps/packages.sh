@@ -33,7 +33,7 @@ has_python() {
 has_engine() { [ -n "${DOCKER_HOST:-}" ] || command -v dockerd || within 10 docker version; }
 
 # Since Debian 13 the client is a separate package.
-client_package() { apt-cache show docker-cli 2>/dev/null | grep -q '^Package:' && echo docker-cli || echo docker.io; }
+client_package() { apt-cache show docker-cli 2>/dev/null | grep '^Package:' >/dev/null && echo docker-cli || echo docker.io; }
 
 find_missing() {
     missing=()

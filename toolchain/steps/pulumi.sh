@@ -135,7 +135,7 @@ work_language() {
 
 work_plugin() {
     local source="$1/pulumi-resource-docker"
-    cp -r "$TOOLCHAIN_SOURCE/pulumi-resource-docker" "$source"
+    cp -R "$TOOLCHAIN_SOURCE/pulumi-resource-docker" "$source"
     cd "$source"
     export GOWORK=off GOFLAGS=-mod=readonly CGO_ENABLED=0
     go build -v -tags no_compose -o "$1/pulumi-tfgen-docker" ./cmd/pulumi-tfgen-docker
