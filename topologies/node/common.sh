@@ -78,19 +78,19 @@ me() { ask admin 127.0.0.1 "$PORT" "$@"; }
 # Other promotions do not, so a check also expires.
 CHECK_MS=2000
 change() {
-    local target="$1" target_port="$2" check="$3" opened_ms
+    local target="$1" target_port="$2" check="$3" opened_ms checked_ms
     shift 3
     opened_ms=$(now_ms)
     {
         echo "CLIENT SETNAME change:$NODE:$opened_ms"
-        await_connection && "$check" "$target" >&2 && is_check_fresh && printf '%s\n' "$@"
+        await_connection && checked_ms=$(now_ms) && "$check" "$target" >&2 && is_fresh "$checked_ms" && printf '%s\n' "$@"
     } | reply_seconds=4 ask admin "$target" "$target_port" --pipe | grep -q "^errors: 0, replies: $(($# + 1))\$"
 }
 
-is_check_fresh() { [ $(($(now_ms) - opened_ms)) -lt "$CHECK_MS" ]; }
+is_fresh() { [ $(($(now_ms) - $1)) -lt "$CHECK_MS" ]; }
 
 await_connection() {
-    while is_check_fresh; do
+    while is_fresh "$opened_ms"; do
         case $(ask admin "$target" "$target_port" CLIENT LIST TYPE normal) in
             *" name=change:$NODE:$opened_ms "*) return 0 ;;
             '') return 1 ;;
