@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.live.harness import deployed_stack, module_stack
+from tests.live.harness import deployed_stack, engine, module_stack
 from tests.live.ledger import fill
 from topologies.errors import ExitCode
 
@@ -23,7 +23,6 @@ def test_a_refusal_is_told_once_without_pulumi_s_remarks(stack, access, setting,
     fill(access, "kept", 10)
     try:
         refused = stack.script("up", "--set", setting).failed(code)
-        print(refused.text)
         assert refused.text.count(reason) == 1 and reason in refused.errors, refused.told()
         assert not [words for words in NOISE if words in refused.text], refused.told()
         assert f"--unset {setting.partition('=')[0]}`" in refused.errors
@@ -41,7 +40,7 @@ def test_a_dry_run_makes_the_checks_and_stores_nothing(stack):
     stack.script("up").ok()
     before = stack.stack_file.read_text(), stack.outputs(), {container.id for container in stack.containers()}
     stack.script("up", "--dry-run", "--set", "tls=required").failed(ExitCode.INVALID).says("use tls: preferred first")
-    print(stack.script("up", "--dry-run", "--set", "limits.processes=999").ok().says("would replace node-1").text)
+    stack.script("up", "--dry-run", "--set", "limits.processes=999").ok().says("would replace node-1")
     assert (stack.stack_file.read_text(), stack.outputs(), {container.id for container in stack.containers()}) == before
 
 
@@ -50,3 +49,17 @@ def test_the_consent_to_lose_data_lasts_for_one_update(stack, access):
     stack.script("up", "--set", "limits.processes=998", "--accept-loss").ok().says("replacing node-1")
     fill(access, "kept", 10)
     stack.script("up", "--set", "limits.processes=997").failed(ExitCode.MISSED).says(f"up --stack {stack.name} --accept-loss`")
+
+
+@pytest.mark.full
+def test_a_failure_of_docker_is_told_in_docker_s_words(stack, access):
+    """It takes the stack down, so it comes last."""
+    volume = f"redis-{stack.name}-config"
+    holder = engine().containers.create(access.inventory.engine.image, volumes=[f"{volume}:/config"], network_mode="none")
+    try:
+        failed = stack.script("down", "--data", "delete").failed(ExitCode.UNREACHABLE)
+    finally:
+        holder.remove(v=True)
+    assert failed.errors.count("Docker failed on volume") == 1, failed.told()
+    assert not [words for words in (*NOISE, "sdk", "occurred") if words in failed.text], failed.told()
+    stack.script("down", "--data", "delete").ok()

@@ -80,7 +80,7 @@ def test_an_error_of_docker_is_told_once_in_docker_s_words(pulumi):
     reason, node = "Unable to start container: port is already allocated", urn(CONTAINER, "node-1")
     wrapped = (
         f"  sdk-v2/provider2.go:572: sdk.helper_schema: {reason}: provider=docker@4.11.0",
-        f"1 error occurred:\n\t* {reason}",
+        f"creating {node}: 1 error occurred:\n\t* {reason}",
     )
     pulumi(events=[*(said("error", text, urn=node) for text in wrapped), *NOISE])
     assert failure() == (ExitCode.UNREACHABLE, f"Docker failed on node-1: {reason}\nWhen that is solved, {AGAIN} continues")

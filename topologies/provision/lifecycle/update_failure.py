@@ -8,7 +8,7 @@ from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined, Unr
 from topologies.pulumi_cli.failure_log import combined
 from topologies.pulumi_cli.failures import is_locked
 
-DOCKER_NOISE = re.compile(r"\d+ errors? occurred:\s*\*|\S+\.go:\d+: sdk\.helper_schema:|: provider=docker@\S+")
+DOCKER_NOISE = re.compile(r"\w+ing urn:\S+:\s|\d+ errors? occurred:\s*\*|\S+\.go:\d+: sdk\.helper_schema:|: provider=docker@\S+")
 """What Pulumi's Docker provider puts around the message of the Docker engine."""
 BAD_OPTION = re.compile(r"^error: ((?:unknown (?:shorthand )?flag|flag needs an argument|invalid argument).*)", re.MULTILINE)
 TRACEBACK = "Traceback (most recent call last)"
