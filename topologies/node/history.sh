@@ -45,6 +45,16 @@ reach_of() {
     echo $((offset + $2 - bytes))
 }
 
+# The history in which the server was sampled after its log was last replaced, by a full sync or a rewrite. False if it was not.
+# A copy that somebody has put there may have old dates, but not so its folder's change time.
+history_of_log() {
+    local latest
+    # shellcheck disable=SC2010 # the names are ids
+    latest=$(ls -t "$HISTORIES" 2>/dev/null | grep -vF . | head -n 1)
+    [ -n "$latest" ] && [ -e "$DATA/$MANIFEST" ] && [ "$HISTORIES/$latest" -nt "$DATA/$MANIFEST" ] || return
+    [ "$(stat -c %Z "$DATA/appendonlydir")" -le $(($(stat -c %Y "$HISTORIES/$latest") + 1)) ] && echo "$latest"
+}
+
 # reach_at PEER HISTORY: what HISTORIES/ID.reached holds, if that node is a primary whose data continues the history. A server knows its
 # present and its previous history until it ends. After a restart its title has them (`vouch_for_files`).
 reach_at() {

@@ -189,14 +189,16 @@ vouch_for_files() {
     [ "$parent" = none ] || continues=$continues,$parent
 }
 
-# Files that changed after the last review may have been replaced by a full sync. A restore replaces them on purpose.
+# Files that changed after the last review may have been replaced by a full sync, unless the samples tell otherwise. A restore replaces them on purpose.
 pin_at_start() {
-    local history content received parent
+    local history content received parent sampled verdict=covered
     [ ! -e "$RUNNING" ] || is_being_restored || mv "$RUNNING" "$CRASHED"
     read_note
     if ! is_pin_current; then
-        [ -e "$DATA/fenced" ] || [ -z "$SHARD_PEERS" ] || keep_pinned_files || return
-        history=unknown content=keys parent=none
+        sampled=$(history_of_log) || sampled=unknown verdict=''
+        [ -z "$verdict" ] || [ "$sampled" = "$history" ] || verdict=$(verdict_on "$PINNED" "$history")
+        [ -e "$DATA/fenced" ] || [ -z "$SHARD_PEERS" ] || keep_pinned_files "$verdict" || return
+        history=$sampled content=keys parent=none
     elif [ ! -e "$HISTORIES/$history.vouched" ]; then
         vouch_for_files
     elif [ "$(log_bytes "$DATA")" -ge "$(cut -d ' ' -f 1 "$HISTORIES/$history.vouched")" ]; then

@@ -175,6 +175,20 @@ def test_crashes_and_restarts_that_lose_nothing_need_no_word(create, topology, e
     assert not any(b"earlier settings" in outages.stack.container(name).logs() for name in outages.nodes)
 
 
+def test_a_replica_that_crashes_right_after_each_sync_needs_no_word(create) -> None:
+    outages = create("replication", persistence=AOF)
+    sampled = "[ /data/histories/{} -nt /data/appendonlydir/appendonly.aof.manifest ] || echo not yet"
+    history = observe(outages.access).of("node-1").replication.replication_id
+    for _ in range(3):
+        outages.kill("node-2")
+        outages.start("node-2")
+        outages.await_node("node-2", lambda node: node.reachable and node.replication.link_up)
+        outages.await_node("node-2", lambda node: not node.info.persistence.rewrite_in_progress)
+        wait_until("a sample", lambda: outages.run("node-2", sampled.format(history)), SETTLE_SECONDS, 0.05)
+    settle(outages)
+    assert_silent(outages)
+
+
 def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command(create) -> None:
     outages = create("replication", persistence=AOF)
     stack, folder = outages.stack, "/data/kept/20260101T000000Z"

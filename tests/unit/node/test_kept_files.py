@@ -118,6 +118,22 @@ def test_a_new_manifest_for_the_same_log_replaces_nothing(run, meanwhile: str, e
     assert verdicts(tmp_path) == expected
 
 
+@pytest.mark.parametrize(
+    ("meanwhile", "expected"),
+    [
+        ("sample old 1100", ["covered"]),
+        ("sample new 1100", ["lacking 100"]),
+        ("touch -d @1000 $HISTORIES/old; touch -d @900 $DATA/$MANIFEST", ["unknown"]),
+    ],
+    ids=["the same history", "another history", "an old copy was put there"],
+)
+def test_a_kill_between_a_full_sync_and_its_review_is_judged_by_the_samples(run, meanwhile, expected, tmp_path: Path) -> None:
+    before = "new_log 1; write 3; review_pin; sample old 1000; echo 900 exact > $HISTORIES/old.reached"
+    synced = "new_log 2; touch -d @1000 $HISTORIES/old $DATA/$MANIFEST"
+    run(f"{before}; {synced}; {meanwhile}; pin_at_start", AOF="yes")
+    assert verdicts(tmp_path) == expected
+
+
 def test_a_replica_that_a_restore_opens_right_after_its_sync_keeps_nothing(run, tmp_path: Path) -> None:
     run('save restored; touch "$DATA/fenced"; pin_at_start; save synced; rm "$DATA/fenced"; review_pin', INFO=AFTER)
     assert kept(tmp_path) == []
