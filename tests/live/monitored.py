@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from tests.drills.drilling import run_drill
 from tests.live.harness import Result, Stack, run
 from topologies import PROGRAM
 from topologies.monitoring.image import PAGE_ADDRESS
@@ -17,6 +18,7 @@ from topologies.servers.node_connections import Link
 
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}, "monitoring": {}}
 """Fields of a small stack that is watched."""
+DRILL_SECONDS = 480
 SCRAPE_SECONDS = 30
 """Within this time, Prometheus has asked every node again."""
 
@@ -46,6 +48,16 @@ def missing_nodes(stack: Stack) -> str:
 def command(stack: Stack, *arguments: str) -> Result:
     """Run `redis-topologies … --stack NAME`."""
     return run([PROGRAM, *arguments, "--stack", stack.name], stack.env)
+
+
+def alerts_check(stack: Stack, drill: str) -> str:
+    """Run a drill, whose time limits a busy machine may miss; returns what its check of the alerts says if that has passed."""
+    report = stack.folder / drill
+    ran = run_drill(stack, drill, report, "--no-up", "--rate", "100", seconds=DRILL_SECONDS)
+    (repetition,) = json.loads((report / "journal.json").read_text())["repetitions"]
+    (check,) = (check for check in repetition["checks"] if check["name"] == "alerts")
+    assert check["verdict"] == "true", ran.told()
+    return check["summary"]
 
 
 def page_in_browser(profile: Path) -> str:

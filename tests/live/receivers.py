@@ -47,6 +47,11 @@ class WebServer(ThreadingHTTPServer):
                     found.setdefault(alert["labels"]["alertname"], request.at)
         return found
 
+    def latest(self, name: str) -> dict[str, Any]:
+        """The alert of that name as it arrived last, in the format of a webhook; empty if none has."""
+        sent = (alert for request in reversed(self.requests) for alert in json.loads(request.text).get("alerts", ()))
+        return next((alert for alert in sent if alert["labels"]["alertname"] == name), {})
+
 
 class _WebHandler(BaseHTTPRequestHandler):
     server: Any

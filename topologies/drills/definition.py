@@ -5,11 +5,12 @@ from pathlib import Path
 from typing import Annotated, Any, Literal
 
 import yaml
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError, field_validator
 
 from topologies.drills.judge.objectives import backup_objectives, policy_of
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
+from topologies.monitoring.alerts import ALERTS
 from topologies.plural import plural
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.failover_time import FaultKind
@@ -77,7 +78,7 @@ class Drill(_Model):
     `steady_seconds` pass before the fault, `hold_seconds` from recovery (or from the fault, if nothing recovers by itself) to the
     heal, `settle_seconds` after the heal. `hits: all`: the fault also affects shards that it is not aimed at. `then: takeover`:
     before the heal, a replica is promoted by hand. `objectives` come before the defaults, and after those of the stack's spec.
-    `per_topology` replaces fields on a topology.
+    `alerts` are those that the fault must raise on a monitored stack. `per_topology` replaces fields on a topology.
     """
 
     name: str = Field(pattern=r"^[a-z0-9-]+$")
@@ -93,8 +94,16 @@ class Drill(_Model):
     steady_seconds: Seconds = 2.0
     hold_seconds: Seconds = 1.0
     settle_seconds: Seconds = 1.0
+    alerts: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     per_topology: Mapping[Topology, Mapping[str, Any]] = {}
+
+    @field_validator("alerts")
+    @classmethod
+    def _require_known_alerts(cls, names: tuple[str, ...]) -> tuple[str, ...]:
+        if unknown := set(names) - {alert.name for alert in ALERTS}:
+            raise ValueError(f"there is no alert {min(unknown)}")
+        return names
 
     @property
     def changes_logins(self) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from topologies.drills import steady_state
+from topologies.drills.alerts import ExpectedAlerts
 from topologies.drills.definition import Drill
 from topologies.drills.events import End, Note, Phase, Stage
 from topologies.drills.events import Fault as FaultRecord
@@ -27,6 +28,7 @@ STEADY_SECONDS = 90.0
 ENOUGH_SECONDS = 180.0
 """How long to wait for the number of requests that a drill wants."""
 AFTER_TAKEOVER_SECONDS = 1.0
+WRITABLE_SECONDS = 2.0
 POLL_SECONDS = 0.25
 PAUSE_PER_PROCESSOR_SECOND = 4
 """A look at a hundred nodes takes seconds of processor time from the clients, so a longer pause follows it."""
@@ -51,10 +53,12 @@ class RepetitionRun:
     report_progress: Report
     note_phase: Callable[[str], None]
     """Shows the phase on the live page."""
+    alerts: ExpectedAlerts
     notes: list[str] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     fault_time: float = 0.0
-    """Unix time of the fault."""
+    heal_time: float = 0.0
+    """Unix times at which the fault and its heal began."""
 
     def run(self) -> None:
         """Raises ToolkitError, redis.RedisError or OSError if the drill itself fails; the fault is healed all the same."""
@@ -84,8 +88,13 @@ class RepetitionRun:
         if self.drill.then == "takeover":
             self._take_over()
         self._ask_remaining_sentinels()
+        self.notes += self.alerts.hold_fault(self._is_writable, self.report_progress)
+
+    def _is_writable(self) -> bool:
+        return self.load.wait_writable(self.access.inventory.shards, self.load.clock.now(), WRITABLE_SECONDS)
 
     def _heal(self) -> None:
+        self.heal_time = time.time()
         self._record_survival()
         self._record_unwanted_effects()
         began = self.load.clock.now()

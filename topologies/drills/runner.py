@@ -14,7 +14,7 @@ import redis
 from topologies.converge.hand_back import hand_back
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.drills import steady_state, user_command
-from topologies.drills.alerts import alert_notes
+from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
 from topologies.drills.definition import Drill
 from topologies.drills.events import VERSION, Phase, Start
 from topologies.drills.faults.containers import StackContainers
@@ -24,6 +24,7 @@ from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.drills.history import HistoryFile, read_history
 from topologies.drills.judge.evaluate import Criteria, judge_history
 from topologies.drills.judge.objectives import objectives_of, policy_of
+from topologies.drills.judge.verdict import Check
 from topologies.drills.kept_files import remove_own_kept_files, undecided_folders
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import Load, adapt_load
@@ -116,6 +117,7 @@ class DrillRunner:
         self._problems: list[str] = []
         self._notes = [*drill.notes, *request.notes, *([] if request.check_roles else [ROLES_NOT_CHECKED])]
         self._commands: list[CommandResult] = []
+        self._alert_checks: dict[int, Check | None] = {}
         self._interrupted = False
 
     def run(self) -> Journal:
@@ -143,7 +145,8 @@ class DrillRunner:
         self._hand_back()
         if not self._problems:
             self._notes += remove_own_kept_files(self._access, kept_before)
-        repetitions = judge_history(lambda: read_history(history.path), self._criteria)
+        judged = judge_history(lambda: read_history(history.path), self._criteria)
+        repetitions = [with_check(repetition, self._alert_checks.get(repetition.number)) for repetition in judged]
         circumstances = self._circumstances(started)
         return write_up(circumstances, repetitions, _now(), self._problems, self._notes, self._interrupted, self._commands)
 
@@ -224,11 +227,13 @@ class DrillRunner:
                 history=history, steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up),
                 recovery_seconds=self._recovery_seconds(), check_roles=request.check_roles and number == request.repetitions,
                 report_progress=self._report_progress, note_phase=note_phase, notes=self._notes, problems=self._problems,
+                alerts=ExpectedAlerts(access.inventory, self._drill.alerts),
             )  # fmt: skip
             try:
                 run.run()
             finally:
                 self._access = fault.current_access(self._access)
+            self._alert_checks[number] = run.alerts.check(run.fault_time, run.heal_time)
             self._notes += alert_notes(self._access.inventory, run.fault_time, time.time())
             if command:
                 self._report_progress(f"run {number}: waiting for your command to end")

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from functools import partial
 from threading import Thread
 from typing import Any
@@ -23,6 +24,7 @@ from topologies.monitoring.exposition import metrics_server
 from topologies.monitoring.info_metrics import exporter_has_failed, stand_in
 from topologies.monitoring.local_http import fetch
 from topologies.monitoring.networking import Networking
+from topologies.monitoring.open_alerts import OpenAlerts
 from topologies.monitoring.roles import Roles
 from topologies.monitoring.stack_metrics import stack_metrics
 from topologies.waiting import retry
@@ -57,11 +59,14 @@ class Agent:
         self._seen: object = None
         self._roles = Roles()
         self._deliveries = Deliveries(image.HOME / image.ALERTS / "deliveries.json")
+        self._open_alerts = OpenAlerts(
+            image.HOME / image.ALERTS / "open-alerts.json", partial(fetch, ALERTMANAGER, "/api/v2/alerts")
+        )
         self._stacks: programs.Stacks = {}
         self._digests: dict[str, str] = {}
 
     def follow(self) -> None:
-        """Apply changed files; ends the agent when a program has ended."""
+        """Apply changed files, and save the open alerts; ends the agent when a program has ended."""
         files = sorted((image.HOME / image.STACKS).glob("*.json"))
         seen = [(file.name, file.stat().st_mtime_ns, file.stat().st_size) for file in files]
         if seen != self._seen:
@@ -75,6 +80,8 @@ class Agent:
         for name, program in self._programs.items():
             if program.poll() is not None:
                 sys.exit(f"{name} has ended with code {program.returncode}")
+        if self._programs:
+            self._open_alerts.follow(self._stacks, datetime.now(UTC))
 
     def _apply(self, stacks: programs.Stacks) -> None:
         if self._network is Networking.GATEWAY:

@@ -2,7 +2,8 @@
 
 `redis_node_*` are what `roles.py` asks for every second, `redis_backup_*` come from the stack's backup agent, those of
 AGENT_METRICS from `agent.py`, and all others from redis_exporter, or from `info_metrics.py` while that is locked out. To add an
-alert, write it here, trigger it in tests/live/monitoring and explain it in docs/guide/monitoring.md.
+alert, write it here, explain it in runbook.md and docs/guide/monitoring.md, and raise it in a release test, which
+tests/unit/monitoring/test_proofs.py looks for.
 """
 
 import math
@@ -13,6 +14,7 @@ from typing import Any, Literal
 
 from topologies.byte_sizes import MIB
 from topologies.health.observation import STANDBY_LAG_SECONDS
+from topologies.monitoring import runbook
 from topologies.monitoring.receivers import HEARTBEAT
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.default_objectives import objectives_of, policy_of
@@ -31,6 +33,8 @@ DEFAULT_DETECTION_SECONDS = 5
 """The assumed minimum time to detect a failed primary where failover is manual."""
 PLANNED_PART = 0.6
 """A gap without a primary that is shorter than this share of the detection time counts as a planned switchover."""
+PLANNED_OVERLAP_SECONDS = 3
+"""How long the old and the new primary may both answer as such in a planned switchover outside a cluster."""
 CROWDED = 0.8
 """Share of maxclients from which connections are running out."""
 STATUS = "redis-topologies status --stack $stack"
@@ -39,6 +43,10 @@ LABELS = ("node", "shard", "docker_host", "err", "slave_ip", "cause", "job", "re
 """Labels of the firing series that an alert's texts may use."""
 AGENT_METRICS = ("redis_disk_", "redis_certificate_", "redis_alert_", "redis_endpoint_")
 """Prefixes of metrics that only the monitoring container has."""
+NODE_UNSEEN = 'and on (stack, node) (up{$own, job="redis"} unless on (stack, node) redis_uptime_in_seconds{$own})'
+"""Selects the alerts of nodes that belong to the stack and deliver no metrics."""
+UNSEEN_VALUE = -1.0
+"""The value of an alert that goes on firing only because its metrics are missing."""
 
 
 @dataclass(frozen=True)
@@ -59,7 +67,15 @@ class Alert:
     shown_for: str = "0s"
     """How long the alert keeps firing after its condition has ended; for short events."""
     during: str = ""
-    """Operations that cause the condition on purpose, as a regular expression. While one is under way, the alert is silent."""
+    """Operations that cause the condition on purpose, as a regular expression. While one is under way, the alert does not
+    begin to fire."""
+    unseen: str = NODE_UNSEEN
+    """PromQL that selects the series whose condition cannot be judged. If they fire, they go on until their metrics are back."""
+
+    @property
+    def is_event(self) -> bool:
+        """Whether it tells of something that has happened, and so ends by itself."""
+        return self.seconds == "0"
 
     @property
     def is_urgent(self) -> bool:
@@ -73,10 +89,15 @@ class Alert:
 
     @property
     def expression(self) -> str:
-        """The condition, except during operations that cause it."""
-        if not self.during:
-            return self.condition
-        return f'({self.condition})\nunless on (stack) redis_operation{{$own, operation=~"{self.during}"}}'
+        """The condition, with `during` and `unseen`: neither an operation nor missing data ends an alert."""
+        firing = f'max without (alertname, alertstate, severity) (ALERTS{{$own, alertname="{self.name}", alertstate="firing"}})'
+        parts = [f"({self.condition})"]
+        if self.during:
+            operation = f'redis_operation{{$own, operation=~"{self.during}"}}'
+            parts = [f"({parts[0]} unless on (stack) {operation})", f"({parts[0]} and {firing})"]
+        if self.unseen:
+            parts.append(f"({UNSEEN_VALUE} * {firing} {self.unseen})")
+        return "\nor ".join(parts)
 
 
 def has_replicas(spec: Spec) -> bool:
@@ -92,6 +113,17 @@ group by (stack, shard) (redis_node_up{$own, kind="data"})
 unless on (stack, shard) redis_node_role{$own, role="primary"}
 unless on (stack, shard) redis_node_standby_lag_seconds{$own}"""
 
+TWO_PRIMARIES = """\
+group by (stack, shard) (count by (stack, shard) (redis_node_role{$own, role="primary"}) > 1)
+unless on (stack) redis_operation{$own, operation=~"up|restore"}"""
+
+RESTARTS = """\
+count_over_time((
+  redis_node_start_seconds{$own} - last_over_time(redis_node_start_seconds{$own}[1m] offset 15s) > 2
+  unless on (stack) max_over_time(redis_operation{$own, operation=~"up|restore"}[45s])
+)[10m:15s])"""
+"""How often each node has restarted outside an operation. Start times come from uptimes, so they vary by a second."""
+
 UNCOUNTED_REFUSALS = """\
 sum by (stack, shard, node) (increase(redis_commands_rejected_calls_total{$own, cmd=~"$writes"}[35s])) > 0
 and on (stack, node) redis_errors_total{$own, err=~"ERRORSTATS_.*"}
@@ -103,16 +135,22 @@ Redirections and ACL rules reject commands, too. So this counts only with full m
 WRITES = "[a-z.]*(set|add|push|pop|incr|decr|del|rem|expire|append)[a-z]*|eval|evalsha|fcall"
 """Names of the usual write commands. Those that scripts call are counted as well."""
 
+BACKUP_REASONS = (
+    "{{range $$number, $$found := query `redis_backup_problem_info{$own}`}}{{if $$number}}; {{end}}{{$$found.Labels.reason}}"
+    "{{else}}the backup agent does not answer{{end}}"
+)
+"""A template for the summary. As a label, a reason that names an age would start a new alert every minute."""
+
 ALERTS = (
     Alert(
         # A window of 5 s, because a busy machine may miss single scrapes.
         "RedisNodeDown", "max_over_time(redis_node_up{$own}[5s]) == 0", "$restart", "warning",
-        "$node of stack $stack has not answered for $restart s", during="restore",
+        "$node of stack $stack has not answered for $restart s", during="restore", unseen="",
     ),
     Alert(
         "RedisHostDown", 'max by (stack, docker_host) (max_over_time(redis_node_up{$own, docker_host!=""}[5s])) == 0', "$restart",
         "critical", "no node of stack $stack on host $docker_host has answered for $restart s; its shards have fewer copies",
-        applies=lambda spec: bool(spec.hosts), during="restore",
+        applies=lambda spec: bool(spec.hosts), during="restore", unseen="",
     ),
     Alert(
         "RedisShardWithoutPrimary",
@@ -121,23 +159,47 @@ max_over_time(redis_shard_without_primary{$own}[5s])
 unless on (stack, shard) redis_node_role{$own, role="primary"}""",
         "$outage", "critical",
         "shard $shard of stack $stack has had no primary for $outage s, so it refuses writes for longer than declared",
-        during="restore",
+        during="restore", unseen="",
     ),
     Alert(
         "RedisEndpointDown",
         'max_over_time(redis_endpoint_up{$own}[5s]) == 0 and on (stack) redis_node_role{$own, role="primary"}', "15", "critical",
         "$node of stack $stack does not lead to the primary, so applications that use it cannot write",
         applies=lambda spec: spec.endpoint is not None, during="restore",
+        unseen="and on (stack, node) redis_endpoint_up{$own} == 0",
     ),
-    # A planned switchover leaves a gap, too, but a shorter one.
+    # A primary that is cut off from its peers may still answer here. A planned switchover leaves a shorter gap or overlap.
     Alert(
         "RedisFailover",
         """\
 redis_node_role{$own, role="primary"}
 and on (stack, node) max_over_time(redis_node_role{$own, role="replica"}[1m])
-and on (stack, shard) sum_over_time(redis_shard_without_primary{$own}[${recent}s]) > $planned""",
+and on (stack, shard) (
+  sum_over_time(redis_shard_without_primary{$own}[${recent}s]) > $planned
+  or sum_over_time(redis_shard_with_two_primaries{$own}[${recent_overlap}s]) > $overlap
+)""",
         "0", "warning", "the primary of shard $shard of stack $stack failed, and $node has replaced it",
-        applies=has_replicas, shown_for="5m", during="restore",
+        applies=has_replicas, shown_for="5m", during="restore", unseen="",
+    ),
+    # The node's start script sends the commands that this alert and RedisKeptFiles count (topologies/node/kept_files.sh).
+    Alert(
+        "RedisNodeCrashed",
+        """\
+redis_uptime_in_seconds{$own} < 120
+and on (stack, node) redis_commands_total{$own, cmd="latency|help"} > 0""",
+        "0", "warning", "$node of stack $stack has crashed or was killed, and has started again",
+        "redis-topologies logs $node --stack $stack", shown_for="4m", unseen="",
+    ),
+    Alert(
+        "RedisRestartLoop", f"{RESTARTS} >= 3", "0", "critical",
+        "$node of stack $stack has restarted $value times in 10 minutes", "redis-topologies logs $node --stack $stack",
+    ),
+    # The count begins anew with each start of the server. A drill has two minutes to remove the files that it has caused.
+    Alert(
+        "RedisKeptFiles", 'increase(redis_commands_total{$own, cmd="command|help"}[45s]) > 0', "120", "warning",
+        "$node of stack $stack has kept data files that may hold writes that the stack lacks",
+        "redis-topologies kept list --stack $stack",
+        unseen='and on (stack, node) (up{$own, job="redis"} unless on (stack, node) redis_uptime_in_seconds{$own} > 75)',
     ),
     Alert(
         "RedisReplicaNotInSync", "max_over_time(redis_node_link_up{$own}[5s]) == 0", "$resync", "warning",
@@ -178,6 +240,7 @@ or max_over_time(redis_node_standby_lag_seconds{$own}[5s])
         "RedisSlotsWithoutNode", "min by (stack) (redis_cluster_slots_assigned{$own}) < 16384", "30", "critical",
         "only $value of 16384 slots of stack $stack belong to a node; keys of the others cannot be used",
         "redis-topologies repair --stack $stack --dry-run", lambda spec: spec.topology == "cluster", during="restore|up",
+        unseen="unless on (stack) redis_cluster_slots_assigned{$own}",
     ),
     Alert(
         "RedisWritesRefused",
@@ -266,10 +329,12 @@ or max by (stack, docker_host) (redis_disk_free_bytes{$own})
         "30", "critical",
         "only {{$$value | humanize1024}}B of the disk of $host are free, too little for the next snapshots of stack $stack",
         "docker system df",
+        unseen="and on (stack, docker_host) redis_node_up{$own} unless on (stack, docker_host) redis_disk_free_bytes{$own}",
     ),
     Alert(
         "RedisBackupProblem", 'redis_backup_problems{$own} > 0 or up{$own, job="backups"} == 0', "60", "warning",
-        "backups or rehearsals of stack $stack are overdue or fail", applies=lambda spec: spec.backup.needs_agent,
+        "the backups of stack $stack have a problem: $backup_reasons", applies=lambda spec: spec.backup.needs_agent,
+        unseen="",
     ),
     Alert(
         "RedisCertificateExpires",
@@ -293,6 +358,7 @@ or increase(redis_client_output_buffer_limit_disconnections_total{$own}[1m]) > 0
     Alert(
         "RedisMonitoringLockedOut", 'redis_node_obstacle{$own, cause=~"login|certificate"}', "30", "warning",
         "monitoring cannot connect to $node of stack $stack: the $cause is not accepted", during="restore|up",
+        unseen="",
     ),
     # Disk metrics of a host that is down are not reported as missing.
     Alert(
@@ -302,10 +368,11 @@ label_replace(absent(redis_node_up{$own}), "job", "roles", "", "")
 or group by (stack, job) (up{$own, job="redis"} == 0 and on (stack, node) redis_node_up{$own} == 1)
 or group by (stack, job, docker_host) (up{$own, job="disks"} == 0 and on (stack, docker_host) redis_node_up{$own} == 1)""",
         "60", "warning", "the metrics of job $job of stack $stack are missing, so alerts that need them cannot come", UP,
+        unseen="",
     ),
     Alert(
         "RedisAlertsUndelivered", "max by (stack, receiver) (redis_alert_delivery_failed{$own}) > 0", "30", "warning",
-        "notifications of stack $stack do not reach $receiver", "redis-topologies alerts test --stack $stack",
+        "notifications of stack $stack do not reach $receiver", "redis-topologies alerts test --stack $stack", unseen="",
     ),
 )  # fmt: skip
 
@@ -313,12 +380,15 @@ or group by (stack, job, docker_host) (up{$own, job="disks"} == 0 and on (stack,
 def limits(spec: Spec) -> dict[str, str]:
     """Derive the alert thresholds from a spec, keyed by their $ names in the rules."""
     outage, planned = outage_seconds(spec), planned_gap_seconds(spec)
+    overlap = 1 if spec.topology == "cluster" else max(planned, PLANNED_OVERLAP_SECONDS)
     values = {
         "restart": RESTART_SECONDS,
         "resync": RESTART_SECONDS + spec.memory.maxmemory // COPY_BYTES_PER_SECOND,
         "syncs": spec.replica_count + 2,  # one for each replica is normal
         "outage": outage,
         "planned": planned,
+        "overlap": overlap,
+        "recent_overlap": 2 * overlap + 2,
         "recent": 2 * planned + 2,  # not longer, else two planned changes in a row look like a failure
         "refused": max(30, outage),
         "lag": spec.replication.max_lag_seconds if spec.replication.min_replicas_to_write else DEFAULT_LAG_SECONDS,
@@ -353,16 +423,17 @@ def rules(inventory: Inventory, with_agent: bool = True) -> dict[str, Any]:
     `with_agent`: Prometheus gets the metrics of the monitoring container's own agent.
     """
     spec = inventory.declared
-    known = limits(spec) | {"stack": inventory.stack, "own": f'stack="{inventory.stack}"'}
+    known = _known(inventory)
     gap = {"record": "redis_shard_without_primary", "expr": _filled(WITHOUT_PRIMARY, known)}
+    overlap = {"record": "redis_shard_with_two_primaries", "expr": _filled(TWO_PRIMARIES, known)}
     chosen = [alert for alert in ALERTS if alert.applies(spec) and (with_agent or not alert.needs_agent)]
-    urgent = [_rule(alert, known) for alert in chosen if alert.is_urgent]
-    others = [_rule(alert, known) for alert in chosen if not alert.is_urgent]
+    urgent = [_rule(alert, known, with_agent) for alert in chosen if alert.is_urgent]
+    others = [_rule(alert, known, with_agent) for alert in chosen if not alert.is_urgent]
     if with_agent and spec.monitoring and spec.monitoring.heartbeat:
         others.append(_heartbeat(inventory.stack))
     return {
         "groups": [
-            {"name": f"{inventory.stack}-roles", "interval": "1s", "rules": [gap, *urgent]},
+            {"name": f"{inventory.stack}-roles", "interval": "1s", "rules": [gap, overlap, *urgent]},
             {"name": inventory.stack, "interval": "15s", "rules": others},
         ]
     }
@@ -378,8 +449,13 @@ def _heartbeat(stack: str) -> dict[str, Any]:
     }
 
 
-def _rule(alert: Alert, known: dict[str, str]) -> dict[str, Any]:
+def _rule(alert: Alert, known: dict[str, str], serves_runbook: bool) -> dict[str, Any]:
     shown = known | {name: f"{{{{$labels.{name}}}}}" for name in LABELS} | {"value": "{{$value}}"}
+    summary = _filled(alert.meaning, shown | {"backup_reasons": _filled(BACKUP_REASONS, known)})
+    if alert.unseen:
+        subject = f"{{{{with $labels.node}}}}{{{{.}}}} of {{{{end}}}}stack {known['stack']}"
+        unknown = f"{subject} delivers no metrics, so the cause of {alert.name} may still be there"
+        summary = f"{{{{if eq $value {UNSEEN_VALUE}}}}}{unknown}{{{{else}}}}{summary}{{{{end}}}}"
     return {
         "alert": alert.name,
         "expr": _filled(alert.expression, known),
@@ -387,11 +463,21 @@ def _rule(alert: Alert, known: dict[str, str]) -> dict[str, Any]:
         "keep_firing_for": alert.shown_for,
         "labels": {"severity": alert.severity},
         "annotations": {
-            "summary": _filled(alert.meaning, shown),
+            "summary": summary,
+            "description": runbook.sections()[alert.name],
             "command": _filled(alert.command, shown),
-            "runbook_url": f"{GUIDE}#{alert.name.lower()}",
+            **({"runbook_url": runbook.url_of(alert.name)} if serves_runbook else {}),
         },
     }
+
+
+def filled(text: str, inventory: Inventory) -> str:
+    """A part of an alert's rule, as it is for this stack."""
+    return _filled(text, _known(inventory))
+
+
+def _known(inventory: Inventory) -> dict[str, str]:
+    return limits(inventory.declared) | {"stack": inventory.stack, "own": f'stack="{inventory.stack}"'}
 
 
 def _filled(text: str, values: Mapping[str, str]) -> str:

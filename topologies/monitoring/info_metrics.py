@@ -11,6 +11,7 @@ from topologies.monitoring.exposition import label_text
 from topologies.servers.replies import info_fields
 
 BY_INFO_FIELD = {
+    "uptime_in_seconds": "redis_uptime_in_seconds",
     "connected_clients": "redis_connected_clients",
     "cluster_connections": "redis_cluster_connections",
     "maxclients": "redis_max_clients",
@@ -60,6 +61,7 @@ def metrics(fields: Mapping[str, str]) -> Iterator[str]:
         elif section == "errorstat" and parts.get("count", "").isdecimal():  # scripts choose these names
             yield _line("redis_errors_total", parts["count"], err=subject)
         elif section == "cmdstat":
+            yield _line("redis_commands_total", parts["calls"], cmd=subject)
             yield _line("redis_commands_rejected_calls_total", parts["rejected_calls"], cmd=subject)
         elif re.fullmatch(r"slave\d+", name):
             replica = {"slave_ip": parts["ip"], "slave_port": parts["port"], "slave_state": parts["state"]}

@@ -4,10 +4,11 @@ A server that has `maxclients` connections, an expired certificate or a changed 
 """
 
 import logging
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from threading import Lock
-from time import monotonic
+from time import monotonic, time
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -45,6 +46,8 @@ class KeptConnection:
     def __init__(self, server: Server) -> None:
         self.server = server
         self.certificate: ServedCertificate | None = None
+        self.started_at: int | None = None
+        """The Unix time at which the server that answered last had started."""
         self._connection: Any = None
         self._turn = Lock()
         self._renew_at = 0.0
@@ -76,6 +79,8 @@ class KeptConnection:
             with self._turn:
                 self.close()
                 self._connection = opened
+            if uptime := re.search(r"^uptime_in_seconds:(\d+)", str(self.ask("INFO", "server")), re.MULTILINE):
+                self.started_at = int(time()) - int(uptime[1])
 
     def doubt(self) -> None:
         """Another client could not connect: find out why with the next renewal."""

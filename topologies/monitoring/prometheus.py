@@ -31,6 +31,7 @@ def exporter_passwords(access: Access) -> dict[str, str]:
 def roles_from_exporter(inventory: Inventory) -> dict[str, Any]:
     """Recording rules that derive the roles from redis_exporter, for a Prometheus without the toolkit's agent."""
     own = f'stack="{inventory.stack}"'
+    uptime = f"redis_uptime_in_seconds{{{own}}}"
 
     def role(name: str, reported: str) -> dict[str, Any]:
         found = f'redis_instance_info{{{own}, kind="data", role="{reported}"}}'
@@ -54,6 +55,7 @@ def roles_from_exporter(inventory: Inventory) -> dict[str, Any]:
         "interval": "1s",
         "rules": [
             {"record": "redis_node_up", "expr": f"redis_up{{{own}}}"},
+            {"record": "redis_node_start_seconds", "expr": f"timestamp({uptime}) - {uptime}"},
             role("primary", "master"),
             role("replica", "slave"),
             {"record": "redis_node_offset_bytes", "expr": f'redis_master_repl_offset{{{own}, kind="data"}}'},

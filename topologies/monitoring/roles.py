@@ -59,7 +59,9 @@ class Roles:
             return "".join(
                 line
                 for server, connection in self._connections.items()
-                for line in metrics(server.labels, replies.get(server), connection.certificate, connection.obstacle)
+                for line in metrics(
+                    server.labels, replies.get(server), connection.certificate, connection.obstacle, connection.started_at
+                )
             )
 
 
@@ -75,14 +77,17 @@ def _role_reply(connection: KeptConnection) -> Any:
 
 
 def metrics(
-    labels: Mapping[str, str], reply: Any, certificate: ServedCertificate | None = None, obstacle: Obstacle | None = None
-) -> Iterator[str]:
+    labels: Mapping[str, str], reply: Any, certificate: ServedCertificate | None = None, obstacle: Obstacle | None = None,
+    started_at: int | None = None,
+) -> Iterator[str]:  # fmt: skip
     """Format a server's reply to ROLE, one line per series; `reply` is None without an answer, and parsed for a standby."""
     own = label_text(labels)
     if labels["kind"] == "endpoint":
         yield f"redis_endpoint_up{{{own}}} {int(reply is not None and reply[0] == 'master')}\n"
         return
     yield f"redis_node_up{{{own}}} {int(reply is not None)}\n"
+    if started_at:
+        yield f"redis_node_start_seconds{{{own}}} {started_at}\n"
     if obstacle:
         yield f'redis_node_obstacle{{{own},cause="{obstacle}"}} 1\n'
     if certificate:

@@ -23,7 +23,7 @@ from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mo
 from topologies.hosts.container_code import bootstrap, pack
 from topologies.hosts.docker_client import address_of, docker_client, is_local
 from topologies.hosts.host_network import listening
-from topologies.monitoring import image, networking
+from topologies.monitoring import image, networking, runbook
 from topologies.monitoring.local_http import fetch
 from topologies.monitoring.networking import Networking
 from topologies.monitoring.notifications import find_container, read_state
@@ -224,9 +224,9 @@ def _require_free_ports(container: Any) -> None:
 
 
 def _release_files() -> dict[str, bytes]:
-    """What a release puts on the volume: the agent's code and the live page."""
+    """What a release puts on the volume: the agent's code, the live page and the runbook."""
     page = {f"{image.PAGE}/{file.name}": file.read_bytes() for file in PAGE}
-    return {CODE: base64.b64encode(pack(AGENT)), **page}
+    return {CODE: base64.b64encode(pack(AGENT)), **page, f"{image.PAGE}/{runbook.PAGE}": runbook.as_html().encode()}
 
 
 def _release_digest() -> str:

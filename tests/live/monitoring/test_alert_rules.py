@@ -78,7 +78,7 @@ SLOWLY_SWITCHED_OVER = SWITCHED_OVER | {  # on a busy machine
     f'redis_node_role{{{REPLICA}, role="primary"}}': "_x23 1x576",
 }
 SWITCHED_OVER_TWICE = SWITCHED_OVER | {
-    f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x19 _x20 1x560",
+    f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x19 stale _x19 1x560",
     f'redis_node_role{{{PRIMARY}, role="replica"}}': "_x20 1x17 stale",
     f'redis_node_role{{{REPLICA}, role="replica"}}': "1x20 stale _x18 1x560",
     f'redis_node_role{{{REPLICA}, role="primary"}}': "_x23 1x14 stale",
@@ -107,12 +107,44 @@ def obstacle(cause: str, values: str = always(1)) -> dict[str, str]:
     return {f'redis_node_obstacle{{{PRIMARY}, cause="{cause}"}}': values}
 
 
+def commands(name: str, values: str) -> dict[str, str]:
+    return {f'redis_commands_total{{{PRIMARY}, cmd="{name}|help"}}': values}
+
+
+def operation(name: str, values: str) -> dict[str, str]:
+    return {f'redis_operation{{stack="shop", operation="{name}", phase=""}}': values}
+
+
+UPTIME = f"redis_uptime_in_seconds{{{PRIMARY}}}"
+RESTARTED = {UPTIME: "900+1x19 0+1x579"}
+RESTARTS = {f"redis_node_start_seconds{{{PRIMARY}}}": "1x29 30x29 60x29 90x29 91x479"}
+CUT_OFF = FAILED_OVER | {f"redis_node_up{{{PRIMARY}}}": always(1), f'redis_node_role{{{PRIMARY}, role="primary"}}': "1x39 stale"}
+UNSEEN = {  # full memory; no metrics from 100 to 300 s; then there is room
+    f'up{{{PRIMARY}, job="redis"}}': always(1),
+    UPTIME: "900+1x99 stale _x199 1200+1x299",
+    f"redis_memory_used_bytes{{{PRIMARY}}}": f"{250 * MIB}x99 stale _x199 {100 * MIB}x299",
+}
+NO_SLOTS = {f"redis_cluster_slots_assigned{{{PRIMARY}}}": always(16000)}
+
 CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("sentinel", {}, 599, set()),
     ("cluster", {}, 599, set()),
     ("sentinel", STANDBY, 599, set()),
     ("sentinel", STANDBY | {STANDBY_LAG: "0+1x599"}, 70, {"RedisStandbyLag"}),
     ("sentinel", STANDBY | {f"redis_node_link_up{{{REPLICA}}}": always(0)}, 50, {"RedisStandbyLag"}),
+    ("cluster", RESTARTED, 60, set()),
+    ("cluster", RESTARTED | commands("latency", "_x22 1x577"), 60, {"RedisNodeCrashed"}),
+    ("cluster", RESTARTED | commands("latency", "_x22 1x577"), 450, set()),
+    ("cluster", RESTARTS, 80, set()),
+    ("cluster", RESTARTS, 120, {"RedisRestartLoop"}),
+    ("cluster", RESTARTS | operation("up", "1x100 stale"), 200, set()),
+    ("cluster", commands("command", "0+0.1x599"), 150, {"RedisKeptFiles"}),
+    ("cluster", commands("command", "0x59 1x540"), 190, set()),  # a person has asked for help
+    ("cluster", CUT_OFF, 60, {"RedisFailover"}),
+    ("cluster", UNSEEN, 290, {"RedisMemoryAlmostFull"}),
+    ("cluster", UNSEEN, 330, set()),
+    ("cluster", NO_SLOTS | operation("up", always(1)), 200, set()),
+    ("cluster", NO_SLOTS | operation("up", "_x100 1x499"), 200, {"RedisSlotsWithoutNode"}),
     ("cluster", SWITCHED_OVER, 23, set()),
     ("cluster", SWITCHED_OVER, 100, set()),
     ("cluster", SLOWLY_SWITCHED_OVER, 25, set()),

@@ -31,7 +31,8 @@ SPEC = {
 }  # fmt: skip
 ELSEWHERE = {
     "RedisDiskAlmostFull", "RedisScriptBlocks", "RedisPrimaryLoading", "RedisConnectionsAlmostFull", "RedisMonitoringLockedOut",
-    "RedisMetricsMissing", "RedisAlertsUndelivered", "RedisFullSyncLoop",
+    "RedisMetricsMissing", "RedisAlertsUndelivered", "RedisFullSyncLoop", "RedisNodeCrashed", "RedisRestartLoop",
+    "RedisKeptFiles",
 }  # fmt: skip
 LONGEST_SECONDS = 240
 """An alert that waits for 2 minutes, and some scrapes, on a busy machine."""
@@ -162,6 +163,7 @@ def raise_every_alert(access: Access) -> dict[str, float]:
 
 
 @pytest.mark.full
+@pytest.mark.release
 def test_every_alert_is_raised_by_its_fault(tmp_path: Path, pytestconfig: pytest.Config, record_property: Record) -> None:
     build_image("monitoring")
     with throw_away_stack("alerts", SPEC, tmp_path, pytestconfig) as stack:

@@ -111,6 +111,7 @@ def test_a_healthy_stack_is_watched_without_host_networking(stack: Stack) -> Non
             socket.create_connection((own, port), 5)
 
 
+@pytest.mark.release
 def test_a_leak_of_connections_hides_no_alert(stack: Stack, link: Link, receiver: WebServer) -> None:
     """Scripts have also made the server stop counting errors by kind."""
     link.ask_all([["EVAL", f"return redis.error_reply('E{number} x')", 0] for number in range(ERROR_KINDS)])
@@ -142,6 +143,7 @@ def test_a_full_server_is_reported_by_monitoring_that_starts_later(stack: Stack,
     link.ask("CONFIG", "SET", "maxclients", usual)
 
 
+@pytest.mark.release
 def test_an_endless_script_is_reported_and_the_advice_ends_it(stack: Stack, link: Link, receiver: WebServer) -> None:
     link.ask("SET", "before", "kept")
     in_background(link, "EVAL", f"redis.call('set', 'half', 'done') {ENDLESS}", 0)
@@ -159,6 +161,7 @@ def test_a_script_that_has_not_written_is_ended_without_a_restart(stack: Stack, 
     stack.script("status").ok()
 
 
+@pytest.mark.release
 def test_a_changed_password_is_reported_and_up_sets_it_back(stack: Stack, link: Link, receiver: WebServer) -> None:
     link.ask("ACL", "SETUSER", "monitor", "resetpass", ">another")
     await_alerts(receiver, "RedisMonitoringLockedOut")
@@ -168,6 +171,7 @@ def test_a_changed_password_is_reported_and_up_sets_it_back(stack: Stack, link: 
     wait_until("all metrics", lambda: missing_nodes(stack), 2 * SCRAPE_SECONDS, 1)
 
 
+@pytest.mark.release
 def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, receiver: WebServer) -> None:
     link.ask("DEBUG", "POPULATE", 4000, "key", 200)
     link.ask("CONFIG", "SET", "rdbcompression", "no", *(word for pair in SLOW_LOADING.items() for word in pair))
@@ -178,6 +182,7 @@ def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, rec
     await_health(stack)  # the metrics, which the next test waits for, may be older than the restart
 
 
+@pytest.mark.release
 def test_an_expired_certificate_hides_no_alert(stack: Stack, link: Link, receiver: WebServer) -> None:
     show_old_certificate(stack, link, timedelta(days=-1))
     link.ask("CONFIG", "SET", "maxmemory", 1)

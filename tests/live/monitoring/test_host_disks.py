@@ -12,7 +12,7 @@ from tests.live.monitored import SCRAPE_SECONDS, firing, query
 from tests.live.receivers import WebServer, serving
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.timed]  # alone: it changes the shared container
 
 ALERT_SECONDS = 120
 
@@ -24,7 +24,9 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
         yield found
 
 
-def test_a_full_disk_and_a_missing_reporter_are_reported(machines: Machines, tmp_path: Path, pytestconfig: pytest.Config) -> None:
+def test_a_full_disk_a_missing_reporter_and_a_lost_host_are_reported(
+    machines: Machines, tmp_path: Path, pytestconfig: pytest.Config
+) -> None:
     with serving(WebServer()) as receiver:
         spec = {name: value for name, value in SPEC.items() if name != "cluster"}
         spec |= {"topology": "replication", "replicas": 2, "monitoring": {"webhook": receiver.url}}
@@ -41,11 +43,14 @@ def test_a_full_disk_and_a_missing_reporter_are_reported(machines: Machines, tmp
 
             reporter = f"redis-{stack.name}-disk-reporter"
             machines.docker("c", "kill", reporter)
+            for node in stack.access().inventory.nodes:
+                if node.docker_host == "a":
+                    machines.docker("a", "kill", node.container)
             volume = machines.docker("b", "inspect", "--format", "{{(index .Mounts 0).Source}}", reporter).strip()
             subprocess.run(["mount", "-t", "tmpfs", "-o", "size=8m", "small", volume], check=True)
             try:
                 machines.docker("b", "restart", "-t", "0", reporter)
-                expected = {"RedisDiskAlmostFull", "RedisMetricsMissing"}
+                expected = {"RedisDiskAlmostFull", "RedisMetricsMissing", "RedisHostDown"}
                 wait_until("the alerts", lambda: ", ".join(expected - set(receiver.alerts)), ALERT_SECONDS, 1)
             finally:
                 subprocess.run(["umount", volume], check=True)

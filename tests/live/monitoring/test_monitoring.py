@@ -138,6 +138,7 @@ def test_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_dema
         connection.close()
 
 
+@pytest.mark.release
 def test_a_certificate_that_expires_soon_is_reported(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
     stack = stacks[0]
     access = stack.access()
@@ -148,6 +149,7 @@ def test_a_certificate_that_expires_soon_is_reported(stacks: tuple[Stack, Stack]
 
 
 @pytest.mark.full
+@pytest.mark.release
 def test_sentinels_without_quorum_are_reported(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
     for sentinel in stacks[0].access().inventory.sentinels[1:]:
         stacks[0].container(sentinel.name).kill()

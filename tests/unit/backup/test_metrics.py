@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 from pathlib import Path
 
-from topologies.backup.agent.metrics import current_metrics, metrics
+from topologies.backup.agent.metrics import current_metrics, metrics, reasons
 from topologies.backup.agent.tasks import AgentState, Task
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import JobSetup
@@ -30,3 +30,9 @@ def test_a_failure_that_was_noted_is_a_problem(tmp_path: Path) -> None:
     job = JobContext(JobSetup.model_validate_json(request.model_dump_json()), BackupHome(tmp_path), lambda _: None)
     job.home.note(last_failure={"at": 1.0, "reason": "the disk is full"})
     assert "redis_backup_problems 1\n" in current_metrics(job)
+    assert any("problem_info" in line and "the disk is full" in line for line in current_metrics(job))
+
+
+def test_a_reason_names_no_repository() -> None:
+    (line,) = reasons(['the last backup failed: "rest:https://user:pw@backups.example.com/shop"\ns3:host/bucket is full'])
+    assert line == 'redis_backup_problem_info{reason="the last backup failed: (the repository) (the repository) is full"} 1\n'

@@ -1,6 +1,7 @@
-"""What the backup agent tells Prometheus: numbers only, because everybody in the stack's network can read them."""
+"""What the backup agent tells Prometheus. Everybody in the stack's network can read it, so it names no repository."""
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from threading import Thread
 from typing import Any
@@ -10,8 +11,11 @@ from topologies.backup.agent.tasks import AgentState
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
 from topologies.backup.repository.home import AGENT_STATE
-from topologies.monitoring.exposition import metrics_server
+from topologies.monitoring.exposition import label_text, metrics_server
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
+
+LONGEST_REASON = 300
+_LOCATION = re.compile(r"\S*://\S*|\b(s3|sftp|rest|b2|azure|gs|swift|rclone):\S+")
 
 
 def serve(job: JobContext) -> None:
@@ -24,7 +28,14 @@ def current_metrics(job: JobContext) -> Iterator[str]:
     """The metrics from what the agent and the jobs noted last."""
     status, agent, now = job.home.status(), job.home.read(AGENT_STATE), datetime.now(UTC)
     health = judge(job.settings, status, agent, job.home.read(ARCHIVE_STATE), now, job.stack, job.zone)
-    return metrics(status, AgentState.of_data(agent), len(health.problems))
+    yield from metrics(status, AgentState.of_data(agent), len(health.problems))
+    yield from reasons(health.problems)
+
+
+def reasons(problems: Iterable[str]) -> list[str]:
+    """A series for each sentence that `status` shows, from which the alert takes its summary."""
+    texts = {" ".join(_LOCATION.sub("(the repository)", problem).split())[:LONGEST_REASON] for problem in problems}
+    return [f"redis_backup_problem_info{{{label_text({'reason': text})}}} 1\n" for text in sorted(texts)]
 
 
 def metrics(status: Mapping[str, Any], agent: AgentState, problems: int) -> Iterator[str]:

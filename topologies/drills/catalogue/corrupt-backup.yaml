@@ -3,5 +3,6 @@ description: As lose-everything, but a bit of the newest backup has flipped; it 
 kind: data-loss
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: corrupt-backup, target: all}
+alerts: []   # the restore follows at once, and raises no alert
 hits: all
 steady_seconds: 3

@@ -3,4 +3,5 @@ description: SIGKILL to the server of a primary. A replica takes over at once, a
 kind: restart
 topologies: [sentinel, cluster]
 fault: {do: kill-process, target: primary}
+alerts: [RedisNodeCrashed]
 objectives: {unavailable: {restart: 1}, lost: {restart: 1}}

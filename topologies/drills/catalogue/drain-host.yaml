@@ -3,6 +3,7 @@ description: All nodes of a machine move to others as `redis-topologies hosts dr
 kind: stop
 topologies: [sentinel, cluster]
 fault: {do: drain-host, target: host}
+alerts: []   # planned work raises no alert
 hits: all
 per_topology:   # sums over all handovers: a shard may hand over when its primary leaves, when it comes back, and to spread them
   cluster: {objectives: {unavailable: {stop: 1.5}, redundancy: any}}

@@ -3,6 +3,7 @@ description: tls is set to preferred and then to required, while clients reconne
 kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: enable-tls, target: all}
+alerts: []   # planned work raises no alert
 hits: all
 load: {rate: 1000, closed_loop: true, reconnect_every: 100, timeout_seconds: 2, patience_seconds: 10, requests: 35000}
 per_topology:

@@ -5,4 +5,4 @@ topologies: [replication, sentinel, cluster]
 fault: {do: partition, target: primary, clients_inside: true}
 hold_seconds: 2
 per_topology:
-  sentinel: {hold_seconds: 6}   # so long that the lag limit must have stopped the old primary
+  sentinel: {hold_seconds: 6, alerts: [RedisFailover]}   # so long that the lag limit must have stopped the old primary

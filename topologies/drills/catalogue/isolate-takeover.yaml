@@ -3,6 +3,7 @@ description: A primary and a few clients on one side of the network; a replica i
 kind: partition
 topologies: [replication]
 fault: {do: partition, target: primary, clients_inside: true}
+alerts: []   # the fault is over before an alert is due
 then: takeover
 objectives: {lost: {partition: any}, two_primaries: any}   # the old primary goes on for its clients until somebody decides
 hold_seconds: 2

@@ -3,6 +3,7 @@ description: A backup is made under load; then every node is removed with its da
 kind: data-loss
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: lose-data, target: all}
+alerts: []   # the restore follows at once, and raises no alert
 hits: all
 steady_seconds: 3
 notes:

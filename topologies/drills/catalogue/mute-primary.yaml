@@ -3,3 +3,4 @@ description: What a primary sends is dropped; what others send to it arrives, so
 kind: partition
 topologies: [sentinel, cluster]
 fault: {do: partition, target: primary, direction: out}
+alerts: []   # a failover, and its alert, may or may not come

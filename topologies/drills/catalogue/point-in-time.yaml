@@ -3,6 +3,7 @@ description: FLUSHALL on every primary; the stack is brought back to the second 
 kind: data-loss
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: flush, target: primaries}
+alerts: []   # the restore follows at once, and raises no alert
 hits: all
 objectives: {unavailable: {data-loss: any}, lost: {data-loss: any}}
 steady_seconds: 3

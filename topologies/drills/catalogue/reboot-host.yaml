@@ -3,3 +3,4 @@ description: All nodes of a machine are told to stop at once, as at its shutdown
 kind: stop
 topologies: [sentinel, cluster]
 fault: {do: stop, target: host}
+alerts: []   # planned work raises no alert

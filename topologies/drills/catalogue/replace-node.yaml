@@ -3,3 +3,4 @@ description: Container and data volume of a replica are removed; `pulumi up --re
 kind: replica
 topologies: [replication, sentinel, cluster]
 fault: {do: remove, target: replica}
+alerts: []   # the fault is over before an alert is due

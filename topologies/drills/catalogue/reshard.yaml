@@ -3,4 +3,5 @@ description: Every slot of one shard is given to the others as redis-topologies 
 kind: switchover
 topologies: [cluster]
 fault: {do: reshard, target: primary}
+alerts: []   # planned work raises no alert
 hits: all

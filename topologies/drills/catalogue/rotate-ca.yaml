@@ -3,5 +3,6 @@ description: The authority is replaced as redis-topologies rotate does it, while
 kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rotate-ca, target: all}
+alerts: []   # planned work raises no alert
 hits: all
 load: {rate: 1000, closed_loop: true, reconnect_every: 100, timeout_seconds: 2, requests: 35000}

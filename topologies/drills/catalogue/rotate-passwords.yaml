@@ -3,5 +3,6 @@ description: All passwords are replaced as redis-topologies rotate does it, whil
 kind: switchover
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: rotate-passwords, target: all}
+alerts: []   # planned work raises no alert
 hits: all
 load: {rate: 1000, closed_loop: true, reconnect_every: 100, timeout_seconds: 2, requests: 35000}

@@ -3,3 +3,4 @@ description: docker stop of a primary, which hands over to a replica before it e
 kind: stop
 topologies: [replication, sentinel, cluster]
 fault: {do: stop, target: primary}
+alerts: []   # planned work raises no alert

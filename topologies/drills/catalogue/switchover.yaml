@@ -3,3 +3,4 @@ description: A replica is made primary as redis-topologies switchover does it, c
 kind: switchover
 topologies: [replication, sentinel, cluster]
 fault: {do: switchover, target: primary}
+alerts: []   # planned work raises no alert

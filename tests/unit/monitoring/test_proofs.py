@@ -1,0 +1,53 @@
+"""The release suite raises every alert by a real cause, or this file says why it cannot."""
+
+import ast
+from collections.abc import Iterator
+
+from tests.live.harness import ROOT
+from topologies.monitoring.alerts import ALERTS
+
+FOLDER = ROOT / "tests" / "live" / "monitoring"
+PROOFS = {
+    "test_every_alert_is_raised_by_its_fault": (
+        "NodeDown ShardWithoutPrimary Failover ReplicaNotInSync ReplicationLag SlotsWithoutNode WritesRefused MemoryAlmostFull "
+        "MemoryFillsUp KeysEvicted NotAsDeclared ConnectionsRejected PersistenceFails SlowConsumer"
+    ),
+    "test_a_crash_that_the_failover_hides_is_reported_with_its_runbook": "NodeCrashed",
+    "test_alerts_outlast_missing_metrics_and_a_restart_of_monitoring": "RestartLoop KeptFiles EndpointDown BackupProblem",
+    "test_a_drill_holds_its_fault_until_the_alert_fires": "SentinelsWithoutQuorum",
+    "test_a_sync_that_never_ends_and_a_receiver_that_refuses_the_alert_are_reported": "FullSyncLoop AlertsUndelivered",
+    "test_a_full_disk_a_missing_reporter_and_a_lost_host_are_reported": "DiskAlmostFull MetricsMissing HostDown",
+    "test_a_leak_of_connections_hides_no_alert": "ConnectionsAlmostFull",
+    "test_an_endless_script_is_reported_and_the_advice_ends_it": "ScriptBlocks",
+    "test_a_changed_password_is_reported_and_up_sets_it_back": "MonitoringLockedOut",
+    "test_a_primary_that_loads_for_long_is_reported": "PrimaryLoading",
+    "test_an_expired_certificate_hides_no_alert": "CertificateExpired",
+    "test_a_certificate_that_expires_soon_is_reported": "CertificateExpires",
+}
+WITHOUT_PROOF = {
+    "RedisStandbyLag": "the test sites are Docker engines of their own without the monitoring image; promtool tests the rule",
+}
+
+
+def release_tests() -> Iterator[tuple[str, str]]:
+    """The name of each test that is marked `release`, and the text of its file."""
+    for file in FOLDER.glob("test_*.py"):
+        text = file.read_text()
+        body = ast.parse(text).body
+        of_module = [code for code in map(ast.unparse, body) if code.startswith("pytestmark")]
+        for test in (node for node in body if isinstance(node, ast.FunctionDef)):
+            if "pytest.mark.release" in " ".join([*of_module, *map(ast.unparse, test.decorator_list)]):
+                yield test.name, text
+
+
+def test_every_alert_has_a_proof_or_a_reason() -> None:
+    proven = [f"Redis{name}" for names in PROOFS.values() for name in names.split()]
+    assert sorted([*proven, *WITHOUT_PROOF]) == sorted(alert.name for alert in ALERTS)
+
+
+def test_every_proof_is_in_the_release_suite_and_names_its_alerts() -> None:
+    tests = dict(release_tests())
+    missing = [
+        (test, name) for test, names in PROOFS.items() for name in names.split() if f"Redis{name}" not in tests.get(test, "")
+    ]
+    assert missing == []
