@@ -11,12 +11,14 @@ import redis
 from tests.live.harness import engine, fresh_name
 from tests.live.new_user import new_user, wheel_of
 from tests.live.programs import Program, own_backend, remove_components, removed_at_the_end
+from tests.waiting import wait_until
 
 pytestmark = pytest.mark.live
 
 FIRST = f" first-marker {string.punctuation} é密 "
 SECOND = "second-marker:@/%41'$HOME"
 REPORT = "report-marker with spaces"
+REVOKED = "revoked the old password of app"
 SPEC = """
 topology: sentinel
 engine: {engine}
@@ -85,10 +87,18 @@ def test_a_password_from_a_file_through_a_change_and_a_leak(installation, server
         assert "the old password of app is valid until" in run("status")
 
         file.unlink()
+        run("rotate", "passwords", "--user", "admin", "--grace", "0s")  # its password masks the hash of the old one
+        assert accepts(url, FIRST) and accepts(url, SECOND)
         run("rotate", "passwords", "--user", "app", "--grace", "0s")
         assert "wrong one" not in run("status"), "the wrong passwords of `verify` are not those of clients"
         assert accepts(url, SECOND) and not accepts(url, FIRST)
         assert "some clients still try a wrong one" in run("status")
+
+        file.write_text(FIRST)
+        run("up", "--set", "rotation.grace=2s")
+        assert accepts(url, FIRST) and accepts(url, SECOND)
+        wait_until("the end of the grace period", lambda: "" if REVOKED in run("rotate", "--if-due") else "nothing was due", 120)
+        assert accepts(url, FIRST) and not accepts(url, SECOND)
         assert opened.client_id() == connection_id
         assert ids == {one.id for one in containers(stack) if one.status == "running"}
 
