@@ -18,6 +18,7 @@ from rich.progress import Progress as ProgressBar
 from rich.table import Table
 
 from topologies.byte_sizes import format_bytes
+from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.converge.dissolved_shards import dissolved_shards, refound_shards
 from topologies.errors import CheckFailed, UsageError
@@ -27,6 +28,7 @@ from topologies.health.problem_types import shorten
 from topologies.hosts.state_guard import current_access
 from topologies.monitoring.operations import noted
 from topologies.plural import plural
+from topologies.provision.lifecycle.confirmation import confirm
 from topologies.reshard.description import consequences, headline, outcome
 from topologies.reshard.key_mover import Progress
 from topologies.reshard.move_slots import MoveResult, abort, carry_out, resume
@@ -35,7 +37,7 @@ from topologies.reshard.readiness import refusing_targets
 from topologies.reshard.slot_plan import Measure, total
 from topologies.reshard.throttle import Limits
 from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import RESHARD
 from topologies.stack.stack import locks_of
 
@@ -77,17 +79,15 @@ def main(
     way: Annotated[str, typer.Option(metavar="auto|keys", help="keys: use MIGRATE instead of atomic migration.")] = "auto",
     stall_ms: StallOption = None,
     rate_mb: RateOption = None,
-    without_failover: Annotated[
-        bool, typer.Option("--without-failover", help="Allow fewer than three shards with slots, which ends automatic failover.")
-    ] = False,
     as_json: JsonOption = False,
+    yes: YesOption = False,
 ) -> None:
     """Give each shard of a cluster its share of slots, keys or bytes, moving as few slots as possible."""
     context.obj = stack
     if (subcommand := context.invoked_subcommand) is not None:
         given = {
             "--dry-run": plan, "--weights": weights, "--by": by != "slots", "--way": way != "auto", "--stall-ms": stall_ms,
-            "--rate-mb": rate_mb, "--without-failover": without_failover, "--json": as_json,
+            "--rate-mb": rate_mb, "--json": as_json,
         }  # fmt: skip
         if ignored := [option for option, value in given.items() if value]:
             raise UsageError(
@@ -103,13 +103,14 @@ def main(
     if not shares:
         _include_dissolved_shards(access, plan)
     proposal = propose(access, shares, measure, method="keys" if way == "keys" else None, limits=chosen)
-    proposal = replace(proposal, problems=(*proposal.problems, *_objections(access, proposal, without_failover)))
+    proposal = replace(proposal, problems=(*proposal.problems, *_refusals(access, proposal)))
     if as_json and plan:
         print_json(plan_json(proposal))
     elif not as_json:
         show_plan(make_console(), proposal)
     if proposal.problems:
         raise CheckFailed("\n".join(("this plan cannot be carried out:", *(f"  - {line}" for line in proposal.problems))))
+    confirm_cost(access.inventory, proposal, yes or plan)
     if plan or not proposal.moves:
         if as_json and not plan:
             print_json({"plan": plan_json(proposal), "done": None})
@@ -131,17 +132,21 @@ def _include_dissolved_shards(access: Access, is_dry_run: bool) -> None:
         refound_shards(access, report)
 
 
-def _objections(access: Access, proposal: Proposal, without_failover: bool) -> Iterator[str]:
-    """What speaks against a plan that a person has asked for. `up` repairs these causes itself, and a drill undoes its move."""
-    inventory = access.inventory
-    with Fleet(access, inventory.data_nodes) as fleet:
-        yield from refusing_targets(fleet, proposal.moves, inventory.stack)
+def _refusals(access: Access, proposal: Proposal) -> tuple[str, ...]:
+    """Targets that refuse writes. `propose` leaves them out, because `up` previews a move before it has repaired them."""
+    with Fleet(access, access.inventory.data_nodes) as fleet:
+        return refusing_targets(fleet, proposal.moves, access.inventory.stack)
+
+
+def confirm_cost(inventory: Inventory, proposal: Proposal, yes: bool) -> None:
+    """Warn of a move that ends automatic failover, and ask at a terminal. Raises Declined."""
     voters = len(proposal.owners_afterwards)
-    if proposal.emptied and not without_failover and lacks_voters(inventory, voters):
-        yield (
-            f"only {plural(voters, 'shard')} would own slots, and {WHY_THREE}. Give at least three shards a weight above 0, "
-            "or add --without-failover if you can do without automatic failover"
+    if proposal.emptied and lacks_voters(inventory, voters):
+        cost = (
+            f"warning: only {plural(voters, 'shard')} will own slots, and {WHY_THREE}. `status` reports that as a problem until "
+            f"`redis-topologies reshard --stack {inventory.stack}` has given every shard slots again"
         )
+        confirm(cost, "Move the slots?", yes)
 
 
 @app.command("resume")

@@ -160,10 +160,8 @@ def test_a_rate_limit_holds_where_the_servers_could_move_whole_slots(stack, acce
 
 
 @pytest.mark.usefixtures("ends")
-def test_a_move_that_ends_failover_needs_consent_and_is_a_problem_until_it_is_undone(stack, access):
-    stack.script("reshard", "--weights", "3=0").failed(ExitCode.MISSED).says("only 2 shards", "--without-failover")
-    assert len(set(look(access).owners.values())) == 3
-    stack.script("reshard", "--weights", "3=0", "--without-failover").ok()
+def test_a_move_that_ends_failover_warns_and_is_a_problem_until_it_is_undone(stack, access):
+    stack.script("reshard", "--weights", "3=0").ok().says("warning: only 2 shards will own slots")
     await_working_nodes(access)
     problem, *_ = json.loads(stack.script("status", "--json").failed(ExitCode.MISSED).output)["problems"]
     assert (problem["kind"], problem["remedy"]) == ("too_few_voters", f"redis-topologies reshard --stack {stack.name}")

@@ -102,7 +102,7 @@ def test_clients_read_and_write_on_while_slots_move(access: Access, stack: Stack
     reader = threading.Thread(target=read, daemon=True)
     with Load(access, "writer", writers=2) as load:
         reader.start()
-        stack.script("reshard", "--weights", "1=0", "--without-failover").ok().says("node-", "none is open")
+        stack.script("reshard", "--weights", "1=0").ok().says("node-", "none is open")
         stack.script("reshard").ok().says("equal shares of slots")
         stop.set()
         reader.join(10)

@@ -1,11 +1,16 @@
 """Every option of `reshard` has an effect, or is refused."""
 
+import io
+
 import pytest
 from typer.testing import CliRunner
 
-from topologies.commands.reshard import app, limits
+from tests.unit.observations import inventory_of
+from topologies.commands.reshard import app, confirm_cost, limits
 from topologies.errors import UsageError
+from topologies.provision.lifecycle.confirmation import Declined
 from topologies.reshard.cost import estimated_seconds
+from topologies.reshard.proposal import Proposal
 from topologies.reshard.slot_groups import groups_of
 from topologies.reshard.slot_plan import Move
 from topologies.reshard.throttle import Limits
@@ -33,3 +38,29 @@ def test_a_rate_shows_in_the_estimate_and_keeps_slots_half_moved_no_longer():
 def test_an_option_before_a_subcommand_is_not_ignored(option):
     with pytest.raises(UsageError, match=f"{option[0]} before `resume` would have no effect"):
         CliRunner().invoke(app, [*option, "resume"], catch_exceptions=False)
+
+
+class Terminal(io.StringIO):
+    def isatty(self):
+        return True
+
+
+def emptying(count):
+    """A plan in which one of `count` shards gives its slots away."""
+    owners = {slot: f"node-{slot + 1}-1" for slot in range(count)}
+    return Proposal("", "keys", owners, (Move("node-1-1", "node-2-1", (0,)),), {}, (), {}, 0.0, ())
+
+
+def test_a_script_is_warned_of_a_move_that_ends_failover(capsys):
+    confirm_cost(inventory_of("cluster", shards=4), emptying(4), yes=False)
+    assert capsys.readouterr().err == ""
+    confirm_cost(inventory_of("cluster"), emptying(3), yes=False)
+    assert capsys.readouterr().err.startswith("warning: only 2 shards will own slots")
+
+
+def test_a_person_is_asked(monkeypatch):
+    monkeypatch.setattr("sys.stdin", Terminal("n\n"))
+    monkeypatch.setattr("sys.stderr", Terminal())
+    confirm_cost(inventory_of("cluster"), emptying(3), yes=True)
+    with pytest.raises(Declined):
+        confirm_cost(inventory_of("cluster"), emptying(3), yes=False)
