@@ -130,13 +130,16 @@ find_promoted_replica() {
 # For sentinels that cannot be led: too few, or deaf to the announcement. SENTINEL FAILOVER may choose any replica, and a second
 # request promotes a second one. The last sentinel is asked first: it will be the last to name the new primary, and clients ask the first.
 request_failover() {
-    local sentinel
+    local sentinel checked_ms
     in_time have_all_caught_up || { obstacle="a replica did not catch up" && return 1; }
     obstacle="no sentinel could start a failover"
+    are_sentinels_calm || return
     # shellcheck disable=SC2086 # one line for each address
     for sentinel in $(printf '%s\n' $SENTINELS | sort -r); do
-        are_sentinels_calm || return
         printf '%s\n' "$voters" | cut -d ' ' -f 2 | grep -qxF "$sentinel" || continue
+        checked_ms=$(now_ms) # the request deposes whichever primary that sentinel names
+        case $(voter_view "$sentinel" 0 nobody) in busy) return 1 ;; '') continue ;; esac
+        is_fresh "$checked_ms" || return
         case $(ask admin "$sentinel" "$SENTINEL_PORT" SENTINEL FAILOVER "$SERVICE") in
             OK | *INPROG* | '') # no answer: it may have begun
                 obstacle="no replica was promoted in time"
