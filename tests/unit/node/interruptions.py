@@ -5,12 +5,13 @@ import os
 import re
 import shutil
 import signal
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from tests.unit.node.simulated_stack import NOBODY, SimulatedStack, Violation
-from tests.unit.node.stepped_container import Step, SteppedContainer
+from tests.unit.node.stepped_container import HANG_SECONDS, Step, SteppedContainer
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import shared_files, stack_files
 from topologies.plan.nodes import make_plan
@@ -79,13 +80,13 @@ class Run:
         return self.is_settled() if self.is_interrupted and self.fault == KILL else not self.container.is_running
 
     def run_until(self, condition: Callable[[], bool]) -> None:
-        limit = self.stack.now + LIMIT_MS
+        limit, deadline = self.stack.now + LIMIT_MS, time.monotonic() + HANG_SECONDS
         while True:
             if self.container.is_running and self._server_pid not in self.container.run_until_blocked():
                 self.stack.own.is_up = False
             if condition():
                 return
-            if self.stack.now > limit:
+            if self.stack.now > limit or time.monotonic() > deadline:
                 raise Violation(f"the scripts never finish: {', '.join(map(str, self.container.steps.values()))}")
             if not self._take_steps():
                 self._sleep()
@@ -117,10 +118,10 @@ class Run:
                 wanted = round(float(step.words[0]) * 1000)
                 longer = min(LONGEST_SLEEP_MS, wanted * 4 ** (self._sleeps[step.pid, str(step)] - 1))
                 step.due_ms = self.stack.now + max(wanted, longer)
-        if not sleepers:
+        if not self.container.is_running:
             self.stack.advance(RESTART_MS)
-            if not self.container.is_running:
-                self.start()
+            self.start()
+        if not sleepers:
             return
         first = min(sleepers, key=lambda step: (step.due_ms, step.task))
         self.stack.advance(max(0, first.due_ms - self.stack.now))
@@ -179,12 +180,14 @@ class Run:
 
     def _freeze(self, done: Step | None) -> None:
         stack, own = self.stack, self.stack.own
-        # Two cases that docs/decisions/node-supervisor.md names as not covered: what a confirmed primary acknowledges on
-        # waking, and a command that was about to leave its client, whose `timeout` ends it on waking.
+        # What docs/decisions/node-supervisor.md names as not covered: what a confirmed primary acknowledges on waking, and
+        # commands that no closed connection stops, between their check and their sending. Here those are lost instead.
         own.has_stalled = self._has_asked_others and stack.now >= own.paused_until
         for step in self.container.steps.values():
             if step.kind == "commit" and step is not done and not stack.sentinels:
                 stack.servers[step.words[0]].clients.pop(step.pid, None)
+            if "SENTINEL FAILOVER" in str(step) and step is not done:
+                step.kind = "lost"
         own.is_frozen = True
         stack.advance(FREEZE_MS)
         own.is_frozen = False

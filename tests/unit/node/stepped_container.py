@@ -5,8 +5,8 @@ The test puts the reply into that file and continues the process, so nothing dep
 """
 
 import contextlib
+import functools
 import os
-import re
 import shlex
 import signal
 import subprocess
@@ -17,8 +17,7 @@ from typing import NamedTuple
 
 from topologies.hosts.container_description import TEMPORARY
 
-HANG_SECONDS, REAPING_SECONDS = 120, 0.5
-STATE = re.compile(r"State:\s(.).*?PPid:\s(\d+)", re.DOTALL)
+HANG_SECONDS = 120
 STEP = r"""
 step() {
     local own_pid
@@ -67,7 +66,6 @@ wait
 
 class Process(NamedTuple):
     state: str
-    parent: int
     context_switches: str
 
 
@@ -89,7 +87,7 @@ class SteppedContainer:
     def __init__(self, root: Path, node: str, files: dict[str, str], path: str):
         self.root, self.data = root, root / "data"
         self.steps: dict[int, Step] = {}
-        self._node, self._supervisor, self._is_member, self._zombies = node, None, {}, set()
+        self._node, self._supervisor, self._is_member = node, None, {}
         self._environment = {"ROOT": str(root), "PATH": f"{root}/bin:{path}"}
         files = {f"config/{name}": text.replace(f"{TEMPORARY}/", f"{root}{TEMPORARY}/") for name, text in files.items()}
         files["config/scripts/common.sh"] = files["config/scripts/common.sh"].replace("DATA=/data", "DATA=$ROOT/data")
@@ -150,18 +148,12 @@ class SteppedContainer:
     def run_until_blocked(self) -> set[int]:
         """Wait until every process waits, and collect their `steps`. Returns the processes; none if the container has ended."""
         began, earlier = time.monotonic(), None
-        while True:
-            waited, states = time.monotonic() - began, self._states()
+        # One process can wake another while they are looked at, so two looks must agree.
+        while (states := self._states()) is None or states != earlier:
+            waited = time.monotonic() - began
             assert waited < HANG_SECONDS, f"the scripts never wait:\n{self.log}"
-            if states is not None and states == earlier:  # one process can wake another while they are looked at
-                # A process is a zombie a moment before its parent is woken. Some parents do not wait for it, though.
-                zombies = {pid for pid, its in states.items() if its.state == "Z" and states.get(its.parent, its).state == "S"}
-                if zombies <= self._zombies or waited > REAPING_SECONDS:
-                    self._zombies = zombies
-                    break
-            if states is None or states == earlier:
-                time.sleep(0.001)
-            earlier = states
+            if (earlier := states) is None:
+                time.sleep(0.001 + waited / 4)
         if self._supervisor.poll() is not None:
             self.kill()
             return set()
@@ -180,15 +172,31 @@ class SteppedContainer:
         for name in (name for name, is_member in self._is_member.items() if is_member):
             try:
                 status = Path(f"/proc/{name}/status").read_text()
+                state = status[status.index("State:") + 7]
+                if state not in "STZ" or (state == "S" and _was_preempted(name)):
+                    return None
             except OSError:
                 return None  # it has just ended
-            state, parent = STATE.search(status).groups()
-            if state not in "STZ":
-                return None
-            states[int(name)] = Process(state, int(parent), status[status.index("voluntary_ctxt_switches") :])
+            states[int(name)] = Process(state, status[status.index("voluntary_ctxt_switches") :])
         return states
 
     def _belongs(self, name: str) -> bool:
         with contextlib.suppress(ProcessLookupError):
             return name.isdecimal() and os.getpgid(int(name)) == self._supervisor.pid
         return False
+
+
+def _was_preempted(pid: str) -> bool:
+    """A process calls itself asleep before it looks whether it must sleep. Only one that really does has a wait channel."""
+    return Path(f"/proc/{pid}/wchan").read_text() == "0" and _shows_wait_channels()
+
+
+@functools.cache
+def _shows_wait_channels() -> bool:
+    with subprocess.Popen(["sleep", "1"]) as sleeper:
+        while sleeper.poll() is None:
+            if Path(f"/proc/{sleeper.pid}/wchan").read_text() != "0":
+                sleeper.kill()
+                return True
+            time.sleep(0.01)
+    return False

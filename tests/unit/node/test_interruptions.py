@@ -216,8 +216,8 @@ GUARDS = {
     "writes stay paused":
         Guard("", "PAUSE_MS=6000", "handover", "replication", "lost", FREEZE, "after commit.*NO ONE"),
     "sentinels are asked only while they name this node":
-        Guard("        are_sentinels_calm || return\n", "", "handover unheard", "sentinel", "deposed",
-              FREEZE, "after commit.*REPLICAOF 1"),
+        Guard("in busy) return 1 ;; '')", "in '')", "handover unheard", "sentinel", "deposed",
+              FREEZE, r"after batch \S+\.5 .* 0 nobody .*#2"),
     "a promotion is saved at once":
         Guard("'REPLICAOF NO ONE' 'CONFIG REWRITE'", "'REPLICAOF NO ONE'", "handover", "replication",
               "saved as a replica", OTHERS_STOP, "after commit.*NO ONE"),
