@@ -190,4 +190,4 @@ class Application:
         kept = frozenset().union(*(disks.keys_in(volume, *SET_ASIDE) for volume in volumes))
         if refusal and not served:  # nothing could be read, which says nothing about the keys
             served = frozenset().union(*self.copies().values())
-        return Inspected(served, kept, refusal, sum(bool(site.primaries()) for site in self._sites.all))
+        return Inspected(served, kept, refusal)

@@ -54,13 +54,20 @@ class Recovered:
 
 
 @dataclass(frozen=True)
+class ReportedOk:
+    """`status` of one site ended with 0. `writable_sites` had a primary both before and after it."""
+
+    site: str
+    writable_sites: int = 1
+
+
+@dataclass(frozen=True)
 class Inspected:
     """What an application finds while `status` is ok. `kept` are the keys in files that nodes have put aside."""
 
     served: Keys
     kept: Keys = frozenset()
     refusal: str = ""
-    writable_sites: int = 1
 
 
 @dataclass(frozen=True)
@@ -71,4 +78,4 @@ class Probed:
     failure: str = ""
 
 
-Event = Confirmed | Struck | Ran | Recovered | Inspected | Probed
+Event = Confirmed | Struck | Ran | Recovered | ReportedOk | Inspected | Probed

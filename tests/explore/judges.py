@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from tests.explore.history import Confirmed, Event, Inspected, Keys, Probed, Ran, Recovered, Struck
+from tests.explore.history import Confirmed, Event, Inspected, Keys, Probed, Ran, Recovered, ReportedOk, Struck
 from topologies.errors import ExitCode
 
 MOST_ADVISED = 5
@@ -58,9 +58,9 @@ def no_false_success(history: Sequence[Event]) -> Iterator[Finding]:
             yield Finding("unserved-keys", f"status is ok, but {_some(aside, owed)} are only in kept files")
         if inspected.refusal:
             yield Finding("ok-without-service", f"status is ok, but an application gets: {inspected.refusal}")
-        if inspected.writable_sites > 1:
-            yield Finding("two-writable-sites", "status is ok, but both sites take writes")
     for event in history:
+        if isinstance(event, ReportedOk) and event.writable_sites > 1:
+            yield Finding("two-writable-sites", f"status of {event.site} is ok, but both sites have a primary")
         if isinstance(event, Ran) and event.broken_promise:
             yield Finding("no-effect", f"`{event.command}` ended with 0, but it is not true that {event.broken_promise}")
         if isinstance(event, Probed) and event.failure:

@@ -13,7 +13,7 @@ from tests.explore import disks
 from tests.explore.accidents import Accidents
 from tests.explore.application import VALUE, Application, ask_each, comes_true, has_aof
 from tests.explore.commands import COMMANDS, Change
-from tests.explore.history import Advice, Confirmed, Event, Keys, Probed, Ran
+from tests.explore.history import Advice, Confirmed, Event, Keys, Probed, Ran, ReportedOk
 from tests.explore.judges import judge
 from tests.explore.scenario import Accident, Return, Run, Scenario, Step, Wait
 from tests.explore.sites import Sites, declared_sites
@@ -218,9 +218,12 @@ class Game:
         self._accidents.relieve()
         problems, kinds, advice = [], set(), []
         for site in sorted(self._sites.all, key=lambda site: site is not self._sites.live):
+            writable = self._sites.writable()
             ran, output = self._terminal.type(f"redis-topologies status --stack {site.name} --json")
             self._record(ran)
-            if ran.code != ExitCode.OK:
+            if ran.code == ExitCode.OK:
+                self._record(ReportedOk(site.name, min(writable, self._sites.writable())))
+            else:
                 found = json_object(output).get("problems") or [{"kind": ran.code, "nodes": [], "text": ran.text.strip()}]
                 problems += [f"{site.name}: {problem['text']}" for problem in found]
                 kinds |= {f"{site.name} {problem['kind']} {problem['nodes']}" for problem in found}

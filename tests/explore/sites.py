@@ -78,6 +78,9 @@ class Sites:
         """The site that is not live, or the only one."""
         return next((site for site in self.all if site is not self.live), self.live)
 
+    def writable(self) -> int:
+        return sum(bool(site.primaries()) for site in self.all)
+
     def follow_promotion(self) -> None:
         """Applications move when their site has become the standby of the other one."""
         if self.other is not self.live and self.other.primaries():

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.explore.history import Advice, Confirmed, Inspected, Probed, Ran, Recovered, Struck
+from tests.explore.history import Advice, Confirmed, Inspected, Probed, Ran, Recovered, ReportedOk, Struck
 from tests.explore.judges import judge
 
 OLD, NEW, NOTHING = frozenset({"a", "b"}), frozenset({"c"}), frozenset()
@@ -22,7 +22,7 @@ HISTORIES = {
     "a key is only in a kept file": ([Inspected(OLD, kept=NEW)], ["unserved-keys"]),
     "kept files repeat served keys": ([Inspected(OLD | NEW, kept=NEW)], []),
     "ok refuses writes": ([Inspected(OLD | NEW, refusal="NOREPLICAS")], ["ok-without-service"]),
-    "both sites take writes": ([Inspected(OLD | NEW, writable_sites=2)], ["two-writable-sites"]),
+    "both sites take writes": ([ReportedOk("shop"), ReportedOk("shop", writable_sites=2)], ["two-writable-sites"]),
     "exit 0 without the effect": ([Ran("switchover", 0, broken_promise="another node is primary")], ["no-effect"]),
     "the promised fault is not survived": ([Probed("a crash", "CLUSTERDOWN")], ["not-survived"]),
     "a refusal": ([Ran("up", 10, advice=(KEEPING, LOSING)), Ran("up", 130, was_interrupted=True)], []),
