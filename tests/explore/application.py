@@ -24,7 +24,7 @@ from topologies.stack.inventory import NodeEntry
 
 VALUE = "x"
 BATCH = 120
-EXPIRING, EXPIRY_SECONDS = 300, 6
+EXPIRING, EXPIRY_SECONDS = 300, 10
 BALLAST, BALLAST_BYTES = 300, 40_000
 COPY_SECONDS = 2
 """How long a write waits for replicas and files. What has not reached them by then is not confirmed."""

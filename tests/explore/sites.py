@@ -22,12 +22,16 @@ from topologies.errors import Unreachable
 from topologies.health.observation import NodeState, observe
 from topologies.stack.inventory import Access, NodeEntry, parse_access
 
-PROGRAM = (
-    sys.executable,
-    "-c",
-    "import sys; sys.argv[0] = 'redis-topologies'; from topologies.commands.main import main; main()",
-)
-"""The command line of the release that is first on PYTHONPATH."""
+LAUNCHER = """
+import signal, sys
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+signal.signal(signal.SIGINT, signal.default_int_handler)
+sys.argv[0] = "redis-topologies"
+from topologies.commands.main import main
+main()
+"""
+PROGRAM = (sys.executable, "-c", LAUNCHER)
+"""The command line of the release that is first on PYTHONPATH. It gets its signals also if the search runs under `nohup`."""
 
 
 @dataclass
