@@ -404,8 +404,8 @@ class CommonArgs(TypedDict, total=False):
     restart: Literal["immediate", "after-failover", "never"] | None
     """when a node that died restarts: at once, as a replica after the failover, or only at the next `up`. Without an append-
     only file, a primary that restarts before a replica is promoted has old data or none, and its replicas copy that within a
-    second, in every topology and with every check green. So `immediate` is then refused, and with `never` the primary waits
-    until you promote a replica; default: the fastest that loses no replicated data"""
+    second, in every topology and with every check green. So `immediate` is then refused, and with `never` the primary first
+    gets its data back from a running replica; default: the fastest that loses no replicated data"""
     network: NetworkArgs
     hosts: Mapping[str, HostArgs]
     """machines on which the nodes are spread, by name; default: all on one Docker engine"""
