@@ -36,7 +36,7 @@ from topologies.converge.logins import restore_logins_and_addresses
 from topologies.converge.lost_data import DataLost, refuse_lost_data, start_empty
 from topologies.converge.parameters import apply_parameters
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.observation import PLACEHOLDER, Observation, look
+from topologies.health.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
 from topologies.progress import Report
 from topologies.reshard.description import consequences, headline, move_lines, outcome
 from topologies.reshard.key_mover import Progress
@@ -282,6 +282,7 @@ def _empty_node(link: Link, inventory: Inventory) -> None:
     link.ensure_ours()
     if info_fields(text(link.ask("CLUSTER", "INFO"))).get("cluster_known_nodes") != "1":
         raise CheckFailed(f"{link.node.name} was to leave and still knows other nodes; {AGAIN}")
+    link.ask("CONFIG", "SET", MIN_REPLICAS, 0)  # it has no replicas any more
     link.ask("FLUSHALL")
     _mark_left(link, inventory)
 
