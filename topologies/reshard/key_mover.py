@@ -20,6 +20,7 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
 from topologies.progress import Report
+from topologies.reshard.former_migration import forget_former_migration, harmless_slot
 from topologies.reshard.journal import Journal
 from topologies.reshard.keys_in_flight import InFlight, await_replicated, copies_in, gone_from, read_command, replication_id_of
 from topologies.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
@@ -94,6 +95,7 @@ class KeyMover:
         self._receiving: dict[str, threading.Semaphore] = {}
         self._waits = ClientWaits(limits)
         self._suspects: set[str] = set()
+        self._moving: set[int] = set()
         self._absent_replicas: set[str] = set()
         self._threads: list[threading.Thread] = []
         self.stop = threading.Event()
@@ -106,6 +108,7 @@ class KeyMover:
         When one thread fails, all stop after the group that they are moving; see `failures` and `in_flight`.
         """
         ends = {name for move in moves for name in (move.source, move.target)}
+        self._moving = {slot for move in moves for slot in move.slots}
         self._calibrate(ends, moves)
         groups_by_source: dict[str, list[Move]] = {}
         for group in groups_of(moves, sizes, self._limits.bytes_per_second):
@@ -218,6 +221,7 @@ class KeyMover:
         with self._counting:  # once, and before any mover marks a slot on this target
             if (name := target.node.name) not in self._hidden_keys:
                 self._hidden_keys[name] = count_hidden_keys(target)
+                self._forget_former_migration(target)
         misplaced = sorted({*count_keys(target, group.slots), *self._hidden_keys[name].keys() & group.slots})
         if misplaced:
             raise CheckFailed(
@@ -225,6 +229,13 @@ class KeyMover:
                 "slots there could bring deleted keys back, so nothing was moved. Run `redis-topologies repair "
                 f"--stack {self._access.inventory.stack}` first"
             )
+
+    def _forget_former_migration(self, target: KeyLink) -> None:
+        name = target.node.name
+        if self._access.inventory.engine.name != "redis" or not self._cluster.replicas_of(name):
+            return
+        if (slot := harmless_slot(self._cluster.owners, name, self._moving, self._hidden_keys[name])) is not None:
+            forget_former_migration(target, slot)
 
     def _require_no_marks(self, links: Sequence[KeyLink], group: Move) -> None:
         """Raise Unreachable, which forces a replan, if another process has begun to move a slot of the group."""

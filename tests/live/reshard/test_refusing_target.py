@@ -19,6 +19,7 @@ from topologies.reshard import key_mover
 from topologies.reshard.move_slots import carry_out, resume
 from topologies.reshard.proposal import propose
 from topologies.servers.node_connections import Fleet
+from topologies.switchover import switchover
 
 pytestmark = pytest.mark.live
 
@@ -142,6 +143,24 @@ def test_keys_that_a_dying_target_has_not_replicated_reach_its_successor(stack, 
     assert any("they were sent again" in line for line in said), said
     stack.container(target).start()
     resume(access)
+
+
+def test_a_switchover_keeps_the_keys_of_slots_that_come_back_after_an_atomic_migration(stack, access, ends, monkeypatch):
+    source, target = ends
+    away = plan(access, target, source)
+    assert away.method != "keys"
+    carry_out(access, away)
+    stack.wait_healthy(access, 30)
+    assign, successors = key_mover.assign, list(look(access).replicas_of(target))
+
+    def switch_over_first(*arguments):
+        if successors:
+            switchover(access, to=successors.pop())
+        assign(*arguments)
+
+    monkeypatch.setattr(key_mover, "assign", switch_over_first)
+    back = propose(access, placement=dict.fromkeys(away.moves[0].slots, target), method="keys")
+    assert carry_out(access, back).keys == away.total.keys
 
 
 def test_a_rate_limit_holds_where_the_servers_could_move_whole_slots(stack, access, ends):
