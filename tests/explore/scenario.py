@@ -166,6 +166,8 @@ def spec_of(scenario: Scenario) -> dict[str, Any]:
         spec["replicas"] = replicas
     if replicas:
         spec["replication"] = {"backlog": "1mb", "min_replicas_to_write": int(settings["lag-limit"] == "on")}
+    elif settings["standby"] == "on":
+        spec["replication"] = {"replica_buffer": "40mb"}  # the default does not fit into the container of a single node
     if topology == "sentinel":
         spec["sentinel"] = {"down_after_seconds": 2, "failover_timeout_seconds": 5}
     if topology == "cluster":
