@@ -47,11 +47,11 @@ class Sites:
         (name,) = (name for name, address in ADDRESSES.items() if address == host)
         return self.machines.docker(name, verb, f"redis-{stack.name}-{node}", *words)
 
-    def crash(self, stack: Stack, node: str) -> None:
-        """Kill the server's process, and wait until a new one answers."""
+    def crash(self, stack: Stack, node: str, signal: str = "KILL") -> None:
+        """Send a signal to the server's process, and wait until a new one answers."""
         access = stack.access()
         before = ask(access, node, "INFO")
-        kill = f"(sleep 0.2; kill -KILL {before['process_id']}) >/dev/null 2>&1 &"  # `exec` must end before its container
+        kill = f"(sleep 0.2; kill -{signal} {before['process_id']}) >/dev/null 2>&1 &"  # `exec` must end before its container
         self.docker(stack, "exec", node, "sh", "-c", kill)
 
         def missing():

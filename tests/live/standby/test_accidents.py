@@ -106,6 +106,14 @@ def test_keys_that_expire_while_the_source_is_stopped_are_no_rollback(sites):
     assert_guide_shows(sites, sites.standby.script("status").ok(), "ok: standby")
 
 
+def test_a_server_that_shuts_itself_down_is_no_rollback(sites):
+    """Redis 8 replaces its manifest then, and the supervisor has no chance to look at the files first."""
+    fill(sites.source.access(), "before-shutdown", 10)
+    sites.wait_in_sync()
+    sites.crash(sites.source, primary_of(sites.source), "TERM")
+    assert_follows(sites, "after-shutdown")
+
+
 def test_the_standby_follows_a_restore_and_keeps_its_data_aside(sites):
     access = sites.source.access()
     saved = fill(access, "saved", 100)

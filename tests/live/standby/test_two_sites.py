@@ -134,7 +134,7 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
         ask(source, sole_primary(observe(source)), "SET", "only-at-old-site", "1")
         sites.source.wait_healthy(source, HANG_SECONDS)
         sites.machines.tell("lose", "1")
-    sites.standby.script("promote").failed(ExitCode.UNREACHABLE).says("--force")
+    sites.standby.script("promote").failed(ExitCode.UNREACHABLE).says("--accept-loss")
     (state,) = sites.source.folder.glob(f"state/.pulumi/stacks/*/{sites.source.name}.json")
     away = state.rename(sites.source.folder / "lost.json")
     assert promote(sites.standby, "--force")["last_heard_at"]
