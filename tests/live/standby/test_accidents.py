@@ -35,7 +35,7 @@ SHAPES = {
     "sentinel": {"topology": "sentinel", "sentinel": SOURCE["sentinel"]},
 }
 ENGINES = {"redis": "8.8", "valkey": "9.1"}
-IN_RELEASE = ("redis", "replication", "standalone")
+IN_RELEASE = ("redis", "standalone", "replication")
 PAIRS = [
     pytest.param(pair, id="-".join(pair), marks=[pytest.mark.full, *([pytest.mark.release] if pair == IN_RELEASE else [])])
     for pair in itertools.product(ENGINES, SHAPES, SHAPES)
