@@ -171,6 +171,7 @@ def test_interrupted_where_another_node_changes(tmp_path, name, topology, fault,
 @pytest.mark.parametrize("fault", [KILL, FREEZE, OTHERS_STOP])
 @pytest.mark.parametrize(("name", "topology"), CASES)
 @pytest.mark.only_with(lambda name, fault: fault != OTHERS_STOP or name == "handover")
+@pytest.mark.only_with(lambda name, fault: fault != KILL or "full disk" not in name)  # the next start must follow that primary
 def test_interrupted_everywhere(tmp_path, name, topology, fault):
     for point in points_of(tmp_path, name, topology, fault=fault):
         play(tmp_path, name, topology, fault=fault, point=point)
