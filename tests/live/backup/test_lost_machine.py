@@ -67,7 +67,7 @@ def test_an_empty_backup_of_the_new_machine_is_not_the_latest(tmp_path, tmp_path
     with another_machine(first.name, spec, key, tmp_path_factory) as second:
         second.up().ok()
         second.script("backup", "create").ok()  # as its schedule would
-        second.script("restore").failed(65).says(f"--from {good}")
+        second.script("restore").failed(65).says(f"--backup {good}")
         second.script("backup", "rehearse", good).ok()
         second.script("restore", "--from", good).ok()
         assert lost(second.access(), ledger) == []

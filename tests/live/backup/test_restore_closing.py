@@ -81,7 +81,7 @@ def test_a_restore_starts_a_stopped_replica(stack: Stack, moment: tuple[int, Any
     second, before = moment
     later = fill(stack.access(), "more", 50)
     stack.container("node-2").stop()
-    stack.script("restore", "--at", str(second)).failed(64).says("--replace gives them up")
+    stack.script("restore", "--at", str(second)).failed(64).says("--accept-loss gives them up")
     assert lost(stack.access(), later) == []
     stack.container("node-2").stop()
     stack.script("restore", "--at", str(second), "--replace").ok().says("found the same")
@@ -97,7 +97,7 @@ def test_a_node_that_stops_before_the_closing_leaves_the_stack_open(stack: Stack
     assert lost(stack.access(), later) == []
     restart(stack)
     assert lost(stack.access(), later) == []
-    stack.script("restore", "--at", str(moment[0])).failed(64).says("--replace gives them up")
+    stack.script("restore", "--at", str(moment[0])).failed(64).says("--accept-loss gives them up")
     assert lost(stack.access(), later) == []
 
 
@@ -108,7 +108,7 @@ def test_ctrl_c_while_the_stack_is_closed_opens_it_again(stack: Stack, moment: t
     assert closed_volumes(stack) == []
     assert lost(stack.access(), later) == []
     restart(stack)
-    stack.script("restore", "--at", str(moment[0])).failed(64).says("--replace gives them up")
+    stack.script("restore", "--at", str(moment[0])).failed(64).says("--accept-loss gives them up")
     assert lost(stack.access(), later) == []
 
 
@@ -127,7 +127,7 @@ def test_a_restore_by_files_that_is_interrupted_goes_on(stack: Stack) -> None:
     before = fill(access, "kept", 50)
     stack.script("backup", "create").ok()
     later = fill(access, "more", 50)
-    stack.script("restore").failed(64).says("--replace")
+    stack.script("restore").failed(64).says("--accept-loss")
     assert lost(access, later) == []
     code, _ = restore_until(stack, "exchanging the files", interrupt)
     assert code == 130

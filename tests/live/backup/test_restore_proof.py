@@ -81,7 +81,7 @@ def test_writes_survive_a_restore_that_is_killed_before_the_replica_has_its_copy
     assert code == -signal.SIGKILL
     access = stack.access()
     later = fill(access, "later", 5)
-    stack.script("restore").failed(64).says("--replace")
+    stack.script("restore").failed(64).says("--accept-loss")
     stack.script("up").ok()
     stack.wait_healthy(access, 60)
     assert (lost(access, backed_up), lost(access, later), closed_volumes(stack)) == ([], [], [])

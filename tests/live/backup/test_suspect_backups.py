@@ -34,7 +34,7 @@ def test_an_empty_backup_displaces_no_good_one_in_a_users_folder(tmp_path, pytes
 
         stack.script("status").failed(10).says(f"backup {empty} is suspect")
         stack.script("backup", "prune").ok().says(f"{good} kept")
-        stack.script("restore").failed(65).says("0 keys, down from 1,000", f"--from {good}")
+        stack.script("restore").failed(65).says("0 keys, down from 1,000", f"--backup {good}")
         stack.script("restore", "--from", good).ok()
         assert lost(access, ledger) == []
 

@@ -97,7 +97,7 @@ def test_a_stack_with_data_is_not_touched_unless_it_is_given_up(
     to: Any = application_client(access)
     to.set("mine", "1")
     arguments = [str(path) for path in source[0]]
-    stack.script("replay", *arguments).failed(64).says("--replace gives them up")
+    stack.script("replay", *arguments).failed(64).says("--accept-loss gives them up")
     assert to.get("mine") == b"1"
     stack.script("replay", *arguments, "--replace").ok().says("the digest of", "found the same")
     assert to.get("mine") is None

@@ -81,7 +81,7 @@ def test_a_key_that_the_stack_has_lost_since_the_copy_stops_the_cut_over(stack, 
     with plain_source(*QUICK, password=PASSWORD) as source, source.client() as client:
         client.mset({"kept": 1, "lock": 1})
         admin().set("present", 1)
-        migrate(stack, "plan", "--from", source.url).ok().says("--replace gives them up")
+        migrate(stack, "plan", "--from", source.url).ok().says("--accept-loss gives them up")
         migrate(stack, "run", "--from", source.url, "--replace").ok()
         admin().delete("kept")
         migrate(stack, "cut-over").failed(ExitCode.MISSED).says("does not hold what the source holds", "--again")

@@ -73,15 +73,16 @@ def open_slot(fleet: Fleet, live: ClusterSlots, source: str, target: str, slot: 
     order(fleet, source, "CLUSTER", "SETSLOT", slot, "MIGRATING", live.node_id(target))
 
 
-def repaired(stack: Stack, *kinds: str, at_rest: bool = True) -> dict[str, Any]:
-    """Assert that the dry run finds each of `kinds`, then repair and assert that no problem is left.
+def repaired(stack: Stack, *kinds: str, at_rest: bool = True, left: tuple[str, ...] = ()) -> dict[str, Any]:
+    """Assert that the dry run finds each of `kinds`, then repair and assert that only the kinds `left` remain.
 
     `at_rest`: the servers change nothing by themselves meanwhile, so both have to find the same.
     """
     told = json.loads(stack.script("repair", "--dry-run", "--json").failed(10).output)
     assert set(kinds) <= {finding["kind"] for finding in told["findings"]}, told
-    done: dict[str, Any] = json.loads(stack.script("repair", "--json").ok().output)
-    assert done["left"] == []
+    result = stack.script("repair", "--json")
+    done: dict[str, Any] = json.loads((result.failed(10) if left else result.ok()).output)
+    assert tuple(problem["kind"] for problem in done["left"]) == left, done
     if at_rest:
         assert done["found"] == told["findings"]
     return done
@@ -110,7 +111,7 @@ def test_slots_left_half_moved_by_hand_are_moved_to_their_end(stack: Stack, acce
 
 def test_a_move_whose_mover_was_killed_goes_on(stack: Stack, access: Access, ledger: Ledger) -> None:
     kill_in_the_middle(access, {"3": 0.0})
-    repaired(stack, "interrupted")
+    repaired(stack, "interrupted", left=("too_few_voters",))  # the move empties one of three shards
     assert assert_whole(access).slots_of(THREE) == []
     assert lost(access, ledger) == []
     stack.script("reshard").ok()
