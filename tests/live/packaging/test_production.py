@@ -38,7 +38,7 @@ def test_an_operator_gets_from_nothing_to_production(machines, installation):
     with rest_server() as rest, serving(WebServer(bridge_address())) as web:
         subprocess.run(["cp", rest.ca_file, user.folder / "rest.pem"], check=True)
         files = {f"{stack}.yaml": spec_of_page(rest, web.url, user.folder), "rest.user": USER, "rest.password": rest.password}
-        for name, text in files.items():
+        for name, text in {**files, "key.passphrase": "a long passphrase for the key\n"}.items():
             (user.folder / name).write_text(text)
         give_to_user(user.folder)
         try:
