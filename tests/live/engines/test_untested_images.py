@@ -13,13 +13,13 @@ from topologies.provision.preflight.parameter_trial import refusal
 from topologies.spec.fields.stack import Spec
 
 PROTECTS_ITS_BUS = """
-if grep -qs '^cluster-announce-bus-port' "$1"; then
+if grep -qs -- '^cluster-announce-bus-port' "$1"; then
     [ "$2 $3" = "--cluster-bus-port-protected-mode no" ] || { echo "the bus is not authenticated"; exit 1; }
     file=$1; shift 3; set -- "$file" "$@"
 fi
 """
 """As Redis 8.12 does. The server that it wraps rejects the option, as all older ones do."""
-REJECTS_A_LINE_OF_THE_NODE = "! grep -qs '^proc-title-template' \"$1\" || { echo 'Bad directive proc-title-template'; exit 1; }"
+REJECTS_A_NODE_LINE = "! grep -qs -- '^proc-title-template' \"$1\" || { echo 'Bad directive proc-title-template'; exit 1; }"
 HAS_NO_SENTINEL = "[ \"${2:-}\" != --sentinel ] || { echo 'no such mode'; exit 1; }"
 
 
@@ -63,7 +63,7 @@ def test_the_trial_starts_a_sentinel_too():
 def test_a_cluster_moves_to_a_server_that_protects_its_bus_but_not_to_one_that_would_not_start(tmp_path, pytestconfig):
     spec = {"topology": "cluster", "engine": {"version": "8.8"}, "memory": {"maxmemory": "64mb"}}
     with (
-        stand_in("rejecting", REJECTS_A_LINE_OF_THE_NODE) as rejecting,
+        stand_in("rejecting", REJECTS_A_NODE_LINE) as rejecting,
         stand_in("protecting", PROTECTS_ITS_BUS) as protecting,
         deployed_stack("untested", spec, tmp_path, pytestconfig) as stack,
     ):
