@@ -68,3 +68,17 @@ def test_with_consent_a_lost_shard_starts_empty_and_the_others_keep_their_keys(m
     stack.script("up", "--accept-loss").ok().says("no copy of the data of shard 2 is left")
     assert {node.name: node.keys for node in observe(access).nodes} == before | {"node-2-1": 0, "node-2-2": 0}
     stack.script("status").ok().says("3 shards serve")
+
+
+def test_with_consent_a_restore_replaces_damaged_files_that_keep_a_node_from_starting(start):
+    stack = start({"topology": "standalone"})
+    ledger = fill(stack.access(), "before")
+    stack.script("backup", "create", "--no-digest").ok()
+    node = stack.container("node-1")
+    damage = "cd /data/appendonlydir && printf damaged-damaged | dd of=$(ls *.incr.aof) bs=1 seek=20 conv=notrunc"
+    assert node.exec_run(["sh", "-c", damage]).exit_code == 0
+    node.restart()
+    stack.script("restore").failed(ExitCode.USAGE).says("node-1 cannot start", "--accept-loss")
+    stack.script("restore", "--accept-loss").ok().says("the damaged files of node-1 are moved")
+    assert lost(stack.access(), ledger) == []
+    assert node.exec_run(["sh", "-c", "ls /data/damaged-*/appendonlydir"]).exit_code == 0

@@ -48,7 +48,7 @@ def copy_into_closed_stack(
         noted(access.inventory, "restore"),
         telling_what_stays_closed(access, say),
     ):
-        unfinished = closed_purposes(access, start_nodes(access, containers))
+        unfinished = closed_purposes(access, start_nodes(access, containers, name, replace, say))
 
         # A stack that is still closed has no new writes, and the first attempt has already given up its old data.
         given_up = replace or (bool(unfinished) and all(map(is_given_up, unfinished)))

@@ -129,7 +129,7 @@ def _restore(
 ) -> FileRestoreResult:  # fmt: skip
     began = time.monotonic()
     inventory, containers = access.inventory, Containers(access.inventory)
-    observation = start_nodes(access, containers)
+    observation = start_nodes(access, containers, manifest.id, replace, report, shard)
     files, nodes = _choose_files(manifest, observation, inventory, shard)
     primaries = [node for node in nodes if node.name in files]
     replicas = [node for node in nodes if node.name not in files]

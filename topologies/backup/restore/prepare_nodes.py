@@ -2,25 +2,31 @@
 
 from collections.abc import Callable, Collection
 from contextlib import ExitStack
+from functools import partial
 
 from topologies.backup.restore.compatibility import serving_primaries
+from topologies.backup.restore.damaged_nodes import damaged_nodes, set_files_aside
 from topologies.converge.closed_nodes import close_nodes, open_unchanged_nodes
 from topologies.converge.lost_data import refuse_lost_data
-from topologies.errors import Unreachable
+from topologies.errors import HoldsData, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.hosts.node_containers import Containers
+from topologies.progress import Report
 from topologies.reshard.journal import no_moves
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import Wait
+from topologies.waiting import Wait, wait_until
 
 ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.05
 
 
-def start_nodes(access: Access, containers: Containers) -> Observation:
+def start_nodes(
+    access: Access, containers: Containers, backup: str, replace: bool, report: Report, shard: int | None = None
+) -> Observation:
     """Start nodes that do not run, for example because an interrupted restore has stopped them, and look at the stack.
 
     A node that is down could not be closed. Raises Unreachable when one does not answer, or there is no primary.
+    Damaged files that keep a shard from starting are moved aside with `replace`, and raise HoldsData without it.
     """
     inventory = access.inventory
     containers.start(inventory.data_nodes)
@@ -34,11 +40,27 @@ def start_nodes(access: Access, containers: Containers) -> Observation:
         if not waiting and serving_primaries(observation, inventory):
             open_unchanged_nodes(access, containers, observation)
             return observation
+        if damaged := damaged_nodes(observation, inventory, shard):
+            names = ", ".join(node.name for node in damaged)
+            if not replace:
+                raise HoldsData(
+                    f"{names} cannot start, because data files are damaged; they may hold newer writes than the backup. Nothing "
+                    "was changed. To move them aside and restore, add --accept-loss"
+                )
+            report(f"the damaged files of {names} are moved to /data/damaged-TIME, where you can delete them later")
+            set_files_aside(containers, damaged, backup)
+            wait_until(f"{names} to start", partial(_first_silent, access, damaged), ANSWER_SECONDS, error=Unreachable)
+            wait.restart()
         if not wait.pause(reason := "; ".join(waiting) or "it has no primary"):
             raise Unreachable(
                 f"stack {inventory.stack} cannot be restored now: {reason}. Nothing was changed; "
                 f"`redis-topologies status --stack {inventory.stack}` says what helps"
             )
+
+
+def _first_silent(access: Access, nodes: Collection[NodeEntry]) -> str | None:
+    observation = observe(access)
+    return next((problem for node in nodes if (problem := observation.of(node.name).problem)), None)
 
 
 def close_for_backup(
