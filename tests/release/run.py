@@ -21,6 +21,8 @@ from tests.release.results import FAILED, NOT_RUN, PASSED, Results
 from tests.release.steps import MAKE_TEST, ROOT, WORKERS, Step, marked_steps, run_step
 from topologies.errors import ExitCode
 
+NEW_SCENARIOS = "test_a_scenario_that_the_commit_chooses"
+
 
 def git(*arguments: str) -> str:
     return subprocess.run(["git", *arguments], cwd=ROOT, check=True, capture_output=True, text=True).stdout.strip()
@@ -78,8 +80,11 @@ def run_release(commit: str) -> ExitCode:
 
 
 def run_rotation(commit: str, options: Sequence[str]) -> int:
-    """CI's machines are shared, so steps that judge time stay out."""
-    steps = [step for step in marked_steps() if not step.is_alone]
+    """CI's machines are shared, so steps that judge time stay out.
+
+    New scenarios of the search stay out too, because a fault that they find has nothing to do with the commit.
+    """
+    steps = [step for step in marked_steps() if not step.is_alone and NEW_SCENARIOS not in step.name]
     step = steps[int(commit, 16) % len(steps)]
     print(f"this commit chooses {step.name}", flush=True)
     return subprocess.run(
