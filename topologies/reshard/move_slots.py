@@ -174,6 +174,7 @@ class _Run:
                     entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)
                     self._move_by_keys(cluster, now, sizes, progress, bool(half_moved), node_timeout)
                 else:
+                    self._remove_stale_marks(cluster)  # a server with any mark refuses to migrate whole slots
                     entry = self._guard_imports(entry, method, moves)
                     self._move_whole_slots(cluster, method, moves, sizes, progress)
             except (CheckFailed, Busy):
@@ -400,12 +401,16 @@ class _Run:
 
     # The end
 
-    def _finish(self, cluster: ClusterSlots, entry: JournalEntry | None) -> None:
-        """Remove stale marks and restore parameters; raises CheckFailed when somebody else moved slots of the plan."""
+    def _remove_stale_marks(self, cluster: ClusterSlots) -> None:
+        """Only while no slot is half moved. A mover that was killed while slots changed their owner leaves such marks."""
         for name, slot in cluster.open_marks:
             if slot not in self._moved_by_others:
                 self.fleet.links[name].ensure_ours()
                 self.fleet.links[name].ask("CLUSTER", "SETSLOT", slot, "STABLE")
+
+    def _finish(self, cluster: ClusterSlots, entry: JournalEntry | None) -> None:
+        """Remove stale marks and restore parameters; raises CheckFailed when somebody else moved slots of the plan."""
+        self._remove_stale_marks(cluster)
         if entry is not None:
             self._restore_settings(entry)
         self.is_finished = True
