@@ -26,7 +26,7 @@ ask_other_site() {
         --user backup -h "$host" -p "$port" "$@" 2>&1
 }
 
-probe_node() { ask_other_site "$1" INFO server persistence replication keyspace > "$ANSWERS/$1"; }
+probe_node() { ask_other_site "$1" INFO server persistence stats replication keyspace > "$ANSWERS/$1"; }
 
 probe() {
     local address

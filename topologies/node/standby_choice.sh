@@ -11,7 +11,7 @@ STALLED_SECONDS=12 # a primary pings every 10 s
 read_info() {
     local name value minor lag
     role='' run_id='' id='' former_id='' fork_offset=0 offset=0 upstream='' state=down io_seconds=0 keys=0 lasting=0 version=0
-    announced=1 backlog=0 priority=0 replicas=0 counts_replicas='' is_busy='' has_log='' clock=0 uptime=0 last_run=0
+    announced=1 backlog=0 priority=0 replicas=0 counts_replicas='' is_busy='' has_log='' has_copied='' clock=0 uptime=0 last_run=0
     while IFS=":$CR" read -r name value _; do
         case $name in
             role) role=$value ;;
@@ -22,6 +22,7 @@ read_info() {
             uptime_in_seconds) uptime=$value ;;
             config_file) case $value in /tmp/complete-until-*) value=${value%/*} && last_run=${value#/tmp/complete-until-} ;; esac ;;
             aof_enabled) [ "$value" = 0 ] || has_log=yes ;;
+            total_net_repl_input_bytes) [ "$value" = 0 ] || has_copied=yes ;;
             master_host) upstream=$value ;;
             master_port) upstream=$upstream:$value ;;
             master_link_status) state=$value ;;
@@ -122,12 +123,14 @@ decide() {
 # Sets `evidence`: what the primary's last start says about the writes that this node had when it was last in sync.
 # `gap`: its files end before then. `clean`, `crash` or `restore`: the run that had those writes ended in this way, and the
 # primary goes on from its files, or from a backup that a person has put in their place. `none`: it says nothing, because this
-# node has been in sync since that start, or never, or before the run that it describes.
+# node has been in sync since that start, or never, or before the run that it describes; or the primary has since copied a peer,
+# and was promoted at a later offset than this node has.
 # Only durations are compared, so the sites need no common clock.
 weigh_last_start() {
     local unsynced=$((asked_at - synced_at)) times="${last_run#*-}"
     evidence=none
     [ "$synced_at" -gt 0 ] && [ "$uptime" -le $((unsynced + PROBE_SECONDS)) ] || return 0
+    [ -z "$has_copied" ] || [ "$fork_offset" -le "$position" ] || return 0
     if [ $((clock - ${last_run##*-})) -gt $((unsynced + HEARTBEAT_SECONDS)) ]; then
         evidence=gap
     elif [ "$times" != "$last_run" ] && [ $((clock - ${times%-*})) -ge "$unsynced" ]; then

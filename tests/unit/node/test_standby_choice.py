@@ -36,6 +36,7 @@ def restarted(last_run):
 
 DOWN, NEW, STRICT = replica(link="down"), {"master_replid": "two"}, {"min_slaves_good_slaves": 1}
 PROMOTED = {**NEW, "master_replid2": "one", "second_repl_offset": 501}
+HANDED_BACK = {**PROMOTED, "master_replid2": "between", "uptime_in_seconds": 5, "total_net_repl_input_bytes": 900}
 STALLED = replica(1, offset=400, master_last_io_seconds_ago=30)
 SESSIONS = replica(link="down", expires=90)
 CASES = {
@@ -77,6 +78,8 @@ CASES = {
         [primary(**PROMOTED, uptime_in_seconds=2)],
         "older",
     ),
+    "a blank source that copied its replica and took its role back": (DOWN, [primary(**HANDED_BACK)], "keep"),
+    "a switchover after both nodes were rolled back": (DOWN, [primary(**{**HANDED_BACK, "second_repl_offset": 90})], "older"),
     "a loading source": (DOWN, [primary(loading=1, keys=5, **NEW)], "wait"),
     "an empty source": (DOWN, [primary(keys=0, **NEW)], "older"),
     "an older source": (DOWN, [primary(keys=89, **NEW)], "older"),
