@@ -38,24 +38,27 @@ class Refused(ToolkitError):
 
 
 class LoginRefused(NotOurs):
-    """A server does not accept the stack's password: it is a stranger, or its users were changed."""
+    """A server does not accept the stack's password: it belongs to another stack, or its users were changed."""
 
 
 def endpoint(node: NodeEntry) -> tuple[str, int]:
-    """Where this machine reaches a node, with TLS if it has it: its published port, or its own address when none is published."""
+    """Return the host and port at which this machine reaches a node, preferring TLS.
+
+    That is its published port, or its own address if the stack publishes none.
+    """
     if node.tls_port:
         return node.host, _published(node, node.tls_port)
     return (node.host, node.host_port) if node.host_port else inside_endpoint(node)
 
 
 def plain_endpoint(node: NodeEntry) -> tuple[str, int]:
-    """Where this machine reaches a node in plaintext, or would if the node accepted that."""
+    """Return the host and port of a node's plaintext listener, even if the node has turned that listener off."""
     _, port = min(node.published, default=(0, SENTINEL_PORT if node.is_sentinel else DATA_PORT))
     return node.host, port
 
 
 def helper_endpoint(node: NodeEntry, octet: int) -> tuple[str, int]:
-    """Where a helper publishes its port on the Docker host of `node`, by the last part of its address as nodes do."""
+    """Return the published address of a helper container on the Docker host of `node`. Its port is `port_base` + `octet`."""
     host, port = plain_endpoint(node)
     port_base = port - int(node.address.rpartition(".")[2]) - port_shift(node.shard, bool(node.tls_port))
     return host, port_base + octet
@@ -66,12 +69,12 @@ def _published(node: NodeEntry, port: int) -> int:
 
 
 def inside_endpoint(node: NodeEntry) -> tuple[str, int]:
-    """Where containers in the stack's network reach a node, with TLS if it has it."""
+    """Return the address and port at which containers in the stack's network reach a node, preferring TLS."""
     return node.address, node.tls_port or node.port
 
 
 def address_remap(inventory: Inventory, in_network: bool) -> dict[str, tuple[str, int]]:
-    """Where clients reach what nodes announce as `address:port`, as far as it is elsewhere."""
+    """Map each `address:port` that a node announces to where clients must connect instead. Equal pairs are left out."""
     reach = inside_endpoint if in_network else endpoint
     ports = [(node, port) for node in inventory.nodes for port in dict.fromkeys((node.port, node.tls_port)) if port]
     announced = {(inventory.announced_name or node.address, port): reach(node) for node, port in ports}
@@ -79,12 +82,12 @@ def address_remap(inventory: Inventory, in_network: bool) -> dict[str, tuple[str
 
 
 def identity(stack: str, node: str) -> str:
-    """The word in the process title of a node that says which node of which stack it is."""
+    """Return the word in a server's process title that names its stack and its node."""
     return f"{IDENTITY_PREFIX}{stack}/{node}"
 
 
 def identity_problem(stack: str, node: NodeEntry, title: str) -> str | None:
-    """Why the server with this process title template is not `node` of `stack`, or None when it is."""
+    """Return an error message if this process title does not belong to `node` of `stack`, and otherwise None."""
     if identity(stack, node.name) in title.split():
         return None
     found = next((word for word in title.split() if word.startswith(IDENTITY_PREFIX)), None)
@@ -111,7 +114,10 @@ class Link:
         self._connection = self._connections[0]
 
     def _new_connections(self, access: Access, decode: bool = True) -> list[Any]:
-        """One with TLS if the node has it. One in plaintext where that is accepted: TLS may not have been switched on yet."""
+        """Return the connections to try, in order: TLS if the node supports it, then plaintext if the node accepts that.
+
+        The second one is needed while an update is switching TLS on.
+        """
         node, password, ca = self.node, access.credentials.password(self._user), access.inventory.ca
         connections = [new_connection(self._endpoint(), self._user, password, self._timeouts, decode, ca)]
         if node.tls_port and node.plain_port:
@@ -129,7 +135,7 @@ class Link:
         return reply
 
     def ask_all(self, commands: Sequence[Command]) -> list[Reply | Refused]:
-        """The replies to several commands that are sent at once; the error of a single command takes the place of its reply."""
+        """Send commands in one pipeline, and return their replies. A command that fails has a `Refused` as its reply."""
         with self.asking(commands) as replies:
             pass
         return replies
@@ -170,7 +176,7 @@ class Link:
 
     @property
     def certificate(self) -> ServedCertificate | None:
-        """What the server showed when the connection was opened; None without encryption."""
+        """The certificate that the server presented on this connection; None without TLS."""
         return certificate_on(getattr(self._connection, "_sock", None))
 
     def close(self) -> None:
@@ -215,7 +221,7 @@ class Link:
 
 
 def title_of(link: Link) -> str:
-    """The process title template of a data node, which tells its identity and for what it is closed."""
+    """Return a data node's process title template. It names the node, and any restore that has locked applications out."""
     return str(pairs(link.ask("CONFIG", "GET", IDENTITY_PARAMETER)).get(IDENTITY_PARAMETER, ""))
 
 
@@ -264,7 +270,7 @@ class Fleet:
         return outcomes
 
     def close(self) -> None:
-        """Close all connections; threads that still wait end with their time-outs."""
+        """Close all connections. A thread that still waits for a reply ends at its timeout."""
         self._pool.shutdown(wait=False, cancel_futures=True)
         for link in self.links.values():
             link.close()
