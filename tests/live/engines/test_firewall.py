@@ -1,12 +1,15 @@
 """A host whose firewall drops every outgoing packet: a second Docker engine in a network namespace that leads nowhere."""
 
+import os
 import re
 import shlex
 import subprocess
+from dataclasses import replace
 
 import pytest
 
-from tests.live.harness import build_image, engine, throw_away_stack
+from tests.live.harness import build_image, engine
+from tests.live.new_user import give_to_user, new_user, wheel_of
 from tests.live.other_engine import company_engine
 from topologies.errors import ExitCode
 
@@ -16,22 +19,23 @@ DROP_EVERYTHING = ("link add void type veth peer name void-end", "link set void-
                    "address add 192.0.2.1/24 dev void", "route add default dev void")  # fmt: skip
 
 
-def test_up_names_a_way_that_works_without_the_internet(tmp_path, pytestconfig, monkeypatch):
-    monkeypatch.delenv("REDIS_TOPOLOGIES_BUILD_IMAGES", raising=False)
-    monkeypatch.delenv("REDIS_TOPOLOGIES_DEFAULT_ENGINES", raising=False)
+def test_up_names_a_way_that_works_without_the_internet(installation):
     build_image("redis-8.8")
-    with (tmp_path / "image.tar").open("wb") as file:
-        file.writelines(engine().api.get_image(BUILT))
+    user, source = new_user(installation, wheel_of(installation)), engine()
+    (user.folder / "shop.yaml").write_text("topology: standalone\n")
     with company_engine(()) as client:  # this thread and its children are in the namespace
         for command in DROP_EVERYTHING:
             subprocess.run(["ip", *command.split()], check=True)
-        with throw_away_stack("firewall", {"topology": "standalone"}, tmp_path, pytestconfig) as stack:
-            refusal = stack.script("up", seconds=600).failed(ExitCode.UNREACHABLE)
-            assert "later" not in refusal.errors and f"docker pull {OFFICIAL} && docker save" in refusal.errors
+        user = replace(user, env={**user.env, "DOCKER_HOST": os.environ["DOCKER_HOST"]})
+        refusal = user.attempt("redis-topologies", "up", "shop.yaml")
+        assert refusal.returncode == ExitCode.UNREACHABLE, refusal
+        assert "later" not in refusal.stderr and f"docker pull {OFFICIAL} && docker save" in refusal.stderr
 
-            load = shlex.split(re.search(r"`(docker load [^`]+)`", refusal.errors)[1])
-            (tmp_path / "image.tar").rename(tmp_path / load[-1])
-            subprocess.run(load, cwd=tmp_path, check=True)
-            client.api.tag(BUILT, *OFFICIAL.split(":"))  # the built image stands in for the official one
-            stack.script("up").ok()
-            assert stack.access().inventory.engine.image == OFFICIAL
+        load = shlex.split(re.search(r"`(docker load [^`]+)`", refusal.stderr)[1])
+        with (user.folder / load[-1]).open("wb") as file:
+            file.writelines(source.api.get_image(BUILT))
+        give_to_user(user.folder)
+        user.run(*load)
+        client.api.tag(BUILT, *OFFICIAL.split(":"))  # the built image stands in for the official one
+        user.run("redis-topologies", "up", "shop.yaml")
+        assert client.containers.get("redis-shop-node-1").image.id == client.images.get(OFFICIAL).id

@@ -1,4 +1,4 @@
-"""A refusal of `up` is one message with its own exit code, wherever in the update it is raised."""
+"""A refusal of `up` is one message with its own exit code, wherever it is raised; packaging/test_what_it_says.py has more."""
 
 import pytest
 
@@ -12,21 +12,10 @@ pytestmark = pytest.mark.release
 stack = module_stack(deployed_stack, "refusal", {"topology": "standalone", "persistence": {"policy": "none"}})
 
 
-@pytest.mark.parametrize(
-    ("setting", "code", "reason"),
-    [
-        pytest.param("tls=required", ExitCode.INVALID, "use tls: preferred first", id="program"),
-        pytest.param("limits.processes=999", ExitCode.MISSED, "Nothing was replaced", id="provider"),
-    ],
-)
-def test_a_refusal_is_told_once_without_pulumi_s_remarks(stack, access, setting, code, reason):
-    fill(access, "kept", 10)
+@pytest.mark.usefixtures("access")
+def test_a_refusal_is_also_told_when_pulumi_shows_its_own_display(stack):
     try:
-        refused = stack.script("up", "--set", setting).failed(code)
-        assert refused.text.count(reason) == 1 and reason in refused.errors, refused.told()
-        assert not [words for words in NOISE if words in refused.text], refused.told()
-        assert f"--unset {setting.partition('=')[0]}`" in refused.errors
-        assert reason in stack.script("up", "--diff").failed(code).errors
+        stack.script("up", "--diff", "--set", "tls=required").failed(ExitCode.INVALID).says("use tls: preferred first")
     finally:
         stack.configure()
 
