@@ -10,7 +10,7 @@ from topologies.plan.addresses import addressing_of
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, node_name
 from topologies.spec.ports_and_subnets import DATA_PORT, MAX_MEMBERS, SENTINEL_PORT
-from topologies.stack.endpoint_entry import Listener
+from topologies.stack.endpoint_entry import CHECK_PORT, Listener
 
 FOLDER = "/config/endpoint"
 CA_FILE = "/config/data/ca.crt"
@@ -42,6 +42,14 @@ defaults
     clitcpka-idle 60s
     srvtcpka-idle 60s
 """
+CHECK = f"""\
+frontend check
+    mode http
+    bind :{CHECK_PORT}
+    maxconn 100
+    timeout client 5s
+    http-request use-service lua.check
+"""
 
 
 @dataclass(frozen=True)
@@ -71,8 +79,11 @@ def boot_files(plan: Plan) -> dict[str, str]:
     They list every server that the stack could ever have. Scaling, rotation and a change of topology therefore do not alter them.
     """
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(Path(__file__).parent.glob("*.lua"))}
-    servers = list(_servers(plan))
-    sections = [_listener(listener, servers) for listener in planned_endpoints(plan)[0].listeners]
+    servers, entry, check = list(_servers(plan)), planned_endpoints(plan)[0], scripts.pop("balancer_check.lua")
+    sections = [_listener(listener, servers) for listener in entry.listeners]
+    if entry.check_port:
+        scripts["proxy.lua"] += check
+        sections.append(CHECK)
     sections += [_encrypted_watch(server) for server in servers if plan.spec.tls.is_on]
     return {**scripts, "haproxy.cfg": "\n".join([HEAD, *sections])}
 

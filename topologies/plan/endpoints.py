@@ -27,7 +27,8 @@ def planned_endpoints(plan: Plan) -> tuple[EndpointEntry, ...]:
 def endpoint_names(plan: Plan) -> list[str]:
     """The names of the endpoint, which every data node needs in its certificate because TLS passes through."""
     names = (name for entry in planned_endpoints(plan) for name in (entry.dns_name, entry.address, entry.host))
-    return [name for name in dict.fromkeys(names) if name]
+    own = plan.spec.endpoint.name if plan.spec.endpoint else None
+    return [name for name in dict.fromkeys((*names, own)) if name]
 
 
 def _entry(plan: Plan, docker_host: str) -> EndpointEntry:
@@ -48,4 +49,5 @@ def _entry(plan: Plan, docker_host: str) -> EndpointEntry:
         address=address,
         host=plan.host_address(docker_host) if spec.network.publish else address,
         listeners=tuple(listeners),
+        check_port=addressing.host_port(OCTET) if spec.endpoint and spec.endpoint.name else 0,
     )

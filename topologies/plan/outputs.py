@@ -195,15 +195,21 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
 
 
 def _endpoint_urls(plan: Plan, login: str, in_network: bool) -> dict[str, Any]:
-    """`url` and `read_url`; none without an endpoint. Outside the network, each of several Docker hosts has its own."""
+    """`url` and `read_url`; none without an endpoint.
 
-    def urls(found: EndpointEntry) -> dict[str, str]:
+    Outside the network, they have `endpoint.name`, or else the first Docker host. Each of several hosts also has its own.
+    """
+    if plan.spec.endpoint is None:
+        return {}
+
+    def urls(found: EndpointEntry, name: str | None = None) -> dict[str, str]:
         write, read = (found.reach(purpose, in_network, tls=login.startswith("rediss")) for purpose in get_args(Purpose))
-        return {"url": "{}@{}:{}/0".format(login, *write), "read_url": "{}@{}:{}/0".format(login, *read)}
+        return {key: f"{login}@{name or host}:{port}/0" for key, (host, port) in (("url", write), ("read_url", read))}
 
-    by_host = {found.docker_host: urls(found) for found in planned_endpoints(plan)}
-    first = next(iter(by_host.values()), {})
-    return {**first, "endpoints": by_host} if first and plan.spec.hosts and not in_network else first
+    entries = planned_endpoints(plan)
+    shared = urls(entries[0], None if in_network else plan.spec.endpoint.name)
+    by_host = {found.docker_host: urls(found) for found in entries}
+    return {**shared, "endpoints": by_host} if plan.spec.hosts and not in_network else shared
 
 
 def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:

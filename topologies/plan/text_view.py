@@ -211,6 +211,7 @@ def _facts(plan: Plan, with_volumes: bool, machine_memory_bytes: int | None) -> 
         rows["point in time"] = f"port {plan.file_server_port} of each host is published for the backup agent"
     for entry in planned_endpoints(plan):
         rows[entry.name] = "HAProxy; writes at {}:{}, reads at {}:{}".format(*entry.reach("write"), *entry.reach("read"))
+        rows[entry.name] += f", health check at http://{entry.host}:{entry.check_port}/write" if entry.check_port else ""
     if plan.sentinels:
         rows["quorum"] = f"{spec.sentinel.quorum} of {spec.sentinel_count} sentinels agree that the primary is down"
     rows |= {

@@ -152,5 +152,6 @@ _BY_FIELD: Mapping[str, Callable[[Any], Any]] = {
     "endpoint": _optional_section,
     "monitoring": _optional_section,
     "network.announce": _host_name,
+    "endpoint.name": _host_name,
     "persistence.rdb.save": _save_points,
 }

@@ -5,6 +5,7 @@ from typing import Literal
 from pydantic import BaseModel, ConfigDict
 
 Purpose = Literal["write", "read"]
+CHECK_PORT = 8080
 
 
 class Listener(BaseModel):
@@ -22,6 +23,7 @@ class EndpointEntry(BaseModel):
     """One HAProxy container.
 
     Containers reach it by `dns_name`, the machine that runs Pulumi at `host`. `address` is empty where Docker chooses it.
+    `check_port` is the published port for the health checks of a load balancer; 0 without `endpoint.name`.
     """
 
     model_config = ConfigDict(frozen=True)
@@ -33,11 +35,13 @@ class EndpointEntry(BaseModel):
     address: str
     host: str
     listeners: tuple[Listener, ...]
+    check_port: int = 0
 
     @property
     def published(self) -> dict[int, int]:
         """The port of the Docker host that leads to each port of the container."""
-        return {} if self.host == self.address else {listener.port: listener.host_port for listener in self.listeners}
+        ports = {listener.port: listener.host_port for listener in self.listeners}
+        return {} if self.host == self.address else ports | ({CHECK_PORT: self.check_port} if self.check_port else {})
 
     def reach(self, purpose: Purpose, in_network: bool = False, tls: bool | None = None) -> tuple[str, int]:
         """Host and port for clients. By default with TLS, if the stack has it."""

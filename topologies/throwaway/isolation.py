@@ -8,7 +8,7 @@ from topologies.spec.stored import stored_spec
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Engine
 
-LEFT_OUT = ("backup", "restore_from", "standby_of", "network", "data", "change", "monitoring", "hosts", "passwords")
+LEFT_OUT = ("backup", "restore_from", "standby_of", "network", "data", "change", "monitoring", "hosts", "healing", "passwords")
 """Sections that name something outside the stack, or outlive it."""
 THIS_MACHINE = "localhost"
 CONNECTION_VARIABLES = (
@@ -23,6 +23,8 @@ def isolated(spec: Mapping[str, Any]) -> dict[str, Any]:
     kept = {name: value for name, value in given.items() if name not in LEFT_OUT}
     if isinstance(tls := given.get("tls"), Mapping):  # the key of a real authority must not sign for a throwaway stack
         kept["tls"] = {name: value for name, value in tls.items() if name != "ca"}
+    if isinstance(endpoint := given.get("endpoint"), Mapping):  # its name leads to the real stack
+        kept["endpoint"] = {name: value for name, value in endpoint.items() if name != "name"}
     if isinstance(network := given.get("network"), Mapping) and network.get("announce") == THIS_MACHINE:
         kept["network"] = {"announce": THIS_MACHINE}
     return {**kept, "data": {"on_destroy": "delete"}}

@@ -15,6 +15,7 @@ from topologies.plan.outputs import connection, inventory
 from topologies.spec.load import spec_from_data
 from topologies.stack.connection_variables import variables, with_login
 from topologies.stack.inventory import Inventory
+from topologies.throwaway.isolation import isolated
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"192.168.1.{number}"} for number, name in enumerate("abcd", start=1)}
 PORT_BASE = addressing(7).port_base
@@ -107,3 +108,30 @@ def test_a_stack_without_the_field_gets_nothing():
     assert not endpoint_files(plan)
     assert "endpoints" not in inventory(plan, "", "")
     assert "url" not in connection(plan, {"app": "secret"})["host"]
+
+
+@pytest.mark.parametrize("typed", ["redis.example.com", "Redis.Example.COM", "redis.example.com.", " redis.example.com "])
+def test_a_name_of_the_users_is_in_the_outside_urls_and_in_the_certificates(typed):
+    plan = plan_of(tls="required", hosts=HOSTS, endpoint={"name": typed})
+    found = connection(plan, {"app": "secret"}, "PEM")
+    assert found["host"]["url"] == f"rediss://app:secret@redis.example.com:{PORT_BASE + 25}/0"
+    assert "@redis.example.com:" in found["host"]["read_url"] and "@redis-shop-endpoint:" in found["inside"]["url"]
+    assert "@192.168.1.2:" in found["host"]["endpoints"]["b"]["url"]
+    assert all("redis.example.com" in certified_names(plan)[node.name] for node in plan.data_nodes)
+
+
+def test_only_an_endpoint_with_a_name_answers_health_checks():
+    named, plain = plan_of(endpoint={"name": "10.1.2.3"}), plan_of()
+    assert PORT_BASE + 57 in planned_endpoints(named)[0].published.values() and len(planned_endpoints(plain)[0].published) == 2
+    assert ["register_service" in "".join(endpoint_files(plan).values()) for plan in (named, plain)] == [True, False]
+
+
+@pytest.mark.parametrize("name", ["redis://cache.example.com", "cache.example.com:6379", "*.example.com", "0.0.0.0", ""])  # noqa: S104
+def test_a_name_that_no_client_can_use_is_refused(name):
+    with pytest.raises(InvalidInput) as refusal:
+        plan_of(endpoint={"name": name})
+    assert "without scheme or port" in "".join((str(refusal.value), *refusal.value.problems))
+
+
+def test_a_sandbox_does_not_take_the_name_of_the_real_stack():
+    assert isolated({"topology": "sentinel", "endpoint": {"name": "redis.example.com"}})["endpoint"] == {}

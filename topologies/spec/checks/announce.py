@@ -19,7 +19,7 @@ def announced_name(spec: Spec) -> Iterator[SpecFinding]:
     name = spec.network.announce
     if name is None:
         return
-    if problem := _bad_name(name) or _misfit(spec, name) or _other_address(name, spec.network.address):
+    if problem := bad_name(name) or _misfit(spec, name) or _other_address(name, spec.network.address):
         yield refuse(ANNOUNCE, name, *problem)
     elif _is_loopback(spec.network.address):
         yield warn(
@@ -30,7 +30,8 @@ def announced_name(spec: Spec) -> Iterator[SpecFinding]:
         )
 
 
-def _bad_name(name: str) -> tuple[str, ...]:
+def bad_name(name: str) -> tuple[str, ...]:
+    """Reason and remedy, if clients cannot connect to this name."""
     address = _as_address(name)
     if (address and not address.is_unspecified) or (HOST_NAME.fullmatch(name) and name not in ("true", "yes", "on")):
         return ()

@@ -1,7 +1,8 @@
-"""Which topologies can have an endpoint."""
+"""Which topologies can have an endpoint, and which names."""
 
 from collections.abc import Iterator
 
+from topologies.spec.checks.announce import bad_name
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import NO_VALUE, SpecFinding, refuse
 
@@ -16,3 +17,9 @@ def endpoint(spec: Spec) -> Iterator[SpecFinding]:
     elif spec.topology == "standalone":
         reason = "is given but the address of a standalone node never changes"
         yield refuse("endpoint", NO_VALUE, reason, "remove it, or use topology sentinel or replication", "topology")
+    elif (name := spec.endpoint.name) is not None:
+        if problem := bad_name(name):
+            yield refuse("endpoint.name", name, *problem)
+        elif not spec.network.publish:
+            reason = f"but with network.publish false nothing listens at {name}"
+            yield refuse("endpoint.name", name, reason, "remove one of them", "network.publish")
