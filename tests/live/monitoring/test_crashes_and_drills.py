@@ -17,6 +17,7 @@ from tests.live.ledger import fill
 from tests.live.lifecycle import UP_SECONDS
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, alerts_check, command, firing, missing_nodes
 from tests.live.receivers import WebServer, serving
+from tests.live.two_sites import sites_on_one_engine
 from tests.waiting import wait_until
 from topologies.monitoring import image
 from topologies.monitoring.shared_container import ask
@@ -122,3 +123,13 @@ def test_a_sync_that_never_ends_and_a_receiver_that_refuses_the_alert_are_report
             wait_until("all metrics", lambda: missing_nodes(looping), SCRAPE_SECONDS, 1)
             with node_client(access, access.inventory.node("node-1")) as primary, overflowing(primary):
                 wait_until("the alerts", lambda: ", ".join(expected - firing(looping.name)), ALERT_SECONDS, 1)
+
+
+def test_a_standby_that_hears_nothing_from_its_source_is_reported(tmp_path) -> None:
+    build_image("monitoring")
+    spec = {"topology": "standalone", "tls": "required"}
+    with sites_on_one_engine(tmp_path, spec, {**spec, "monitoring": {}}) as sites:
+        wait_until("all metrics", lambda: missing_nodes(sites.standby), SCRAPE_SECONDS, 1)
+        assert not firing(sites.standby.name)
+        sites.source.container("node-1").stop()
+        wait_until("the alert", lambda: "" if "RedisStandbyLag" in firing(sites.standby.name) else "none", ALERT_SECONDS, 1)

@@ -1,9 +1,10 @@
-"""The release suite raises every alert by a real cause, or this file says why it cannot."""
+"""The release suite raises every alert by a real cause."""
 
 import ast
 from collections.abc import Iterator
 
 from tests.live.harness import ROOT
+from topologies.drills.definition import catalogue
 from topologies.monitoring.alerts import ALERTS
 
 FOLDER = ROOT / "tests" / "live" / "monitoring"
@@ -23,9 +24,7 @@ PROOFS = {
     "test_a_primary_that_loads_for_long_is_reported": "PrimaryLoading",
     "test_an_expired_certificate_hides_no_alert": "CertificateExpired",
     "test_a_certificate_that_expires_soon_is_reported": "CertificateExpires",
-}
-WITHOUT_PROOF = {
-    "RedisStandbyLag": "the test sites are Docker engines of their own without the monitoring image; promtool tests the rule",
+    "test_a_standby_that_hears_nothing_from_its_source_is_reported": "StandbyLag",
 }
 
 
@@ -40,9 +39,9 @@ def release_tests() -> Iterator[tuple[str, str]]:
                 yield test.name, text
 
 
-def test_every_alert_has_a_proof_or_a_reason() -> None:
+def test_every_alert_has_a_proof() -> None:
     proven = [f"Redis{name}" for names in PROOFS.values() for name in names.split()]
-    assert sorted([*proven, *WITHOUT_PROOF]) == sorted(alert.name for alert in ALERTS)
+    assert sorted(proven) == sorted(alert.name for alert in ALERTS)
 
 
 def test_every_proof_is_in_the_release_suite_and_names_its_alerts() -> None:
@@ -51,3 +50,7 @@ def test_every_proof_is_in_the_release_suite_and_names_its_alerts() -> None:
         (test, name) for test, names in PROOFS.items() for name in names.split() if f"Redis{name}" not in tests.get(test, "")
     ]
     assert missing == []
+
+
+def test_every_drill_declares_its_alerts_even_if_there_are_none() -> None:
+    assert [name for name, drill in catalogue().items() if "alerts" not in drill.model_fields_set] == []

@@ -3,3 +3,6 @@ description: SIGKILL to everything in the container of a primary, which stays do
 kind: crash
 topologies: [replication, sentinel, cluster]
 fault: {do: kill-held, target: primary}
+alerts: [RedisNodeCrashed, RedisFailover]
+per_topology:
+  replication: {alerts: [RedisNodeCrashed]}   # nobody takes over by itself

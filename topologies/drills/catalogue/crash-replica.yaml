@@ -3,4 +3,5 @@ description: SIGKILL to everything in the container of a replica; its primary go
 kind: replica
 topologies: [replication, sentinel, cluster]
 fault: {do: kill-held, target: replica}
+alerts: [RedisNodeCrashed, RedisNodeDown]
 hold_seconds: 2

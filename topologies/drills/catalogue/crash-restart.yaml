@@ -3,4 +3,5 @@ description: SIGKILL to the server of a primary, with the restart policy in forc
 kind: restart
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: kill, target: primary}
+alerts: [RedisNodeCrashed]
 hold_seconds: 2

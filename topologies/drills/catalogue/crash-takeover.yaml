@@ -3,6 +3,7 @@ description: SIGKILL to a primary where nobody takes over by itself; a replica i
 kind: crash
 topologies: [replication]
 fault: {do: kill-held, target: primary}
+alerts: [RedisNodeCrashed]
 then: takeover
 objectives: {lost: {crash: 1}}   # only what had not reached the replica that took over
 hold_seconds: 2

@@ -3,7 +3,7 @@ description: Every free block of a primary's disk is taken, and given back later
 kind: disk
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: fill-disk, target: primary}
-alerts: []   # the fault is over before an alert is due
+alerts: []   # it runs on a temporary copy of the stack, which is not monitored
 hold_seconds: 8
 notes:
   - A server that cannot write its log refuses writes (MISCONF), and with `appendfsync always` ends itself. It does not stop being primary.

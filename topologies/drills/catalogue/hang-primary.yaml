@@ -3,3 +3,6 @@ description: SIGSTOP to the server of a primary; its connections stay open and n
 kind: hang
 topologies: [replication, sentinel, cluster]
 fault: {do: hang, target: primary}
+alerts: [RedisFailover]
+per_topology:
+  replication: {alerts: []}   # nobody takes over by itself

@@ -3,6 +3,7 @@ description: SIGSTOP to a primary where nobody takes over by itself; a replica i
 kind: hang
 topologies: [replication]
 fault: {do: hang, target: primary}
+alerts: [RedisNodeCrashed]
 then: takeover
 objectives: {lost: {hang: 1}}
 hold_seconds: 2

@@ -3,7 +3,7 @@ description: All nodes of a machine are cut off from those on others and from th
 kind: partition
 topologies: [sentinel, cluster]
 fault: {do: partition, target: host}
-alerts: []   # a failover, and its alert, may or may not come
+alerts: [RedisFailover]
 hold_seconds: 2
 per_topology:
   sentinel: {hold_seconds: 6}   # so long that the lag limit must have stopped the old primary

@@ -3,6 +3,8 @@ description: A primary and a few clients on one side of the network, everybody e
 kind: partition
 topologies: [replication, sentinel, cluster]
 fault: {do: partition, target: primary, clients_inside: true}
+alerts: [RedisFailover]
 hold_seconds: 2
 per_topology:
-  sentinel: {hold_seconds: 6, alerts: [RedisFailover]}   # so long that the lag limit must have stopped the old primary
+  replication: {alerts: []}   # nobody takes over by itself
+  sentinel: {hold_seconds: 6}   # so long that the lag limit must have stopped the old primary

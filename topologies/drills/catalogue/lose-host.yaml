@@ -3,5 +3,6 @@ description: The power of a machine is cut, with all nodes on it; without --powe
 kind: crash
 topologies: [replication, sentinel, cluster]
 fault: {do: lose-host, target: host}
+alerts: [RedisHostDown, RedisNodeCrashed]
 per_topology:   # nobody takes over by itself
   replication: {then: takeover, hold_seconds: 2, objectives: {lost: {crash: 1}}}

@@ -3,6 +3,7 @@ description: SIGKILL to a majority of those who elect a new primary (primaries o
 kind: quorum
 topologies: [sentinel, cluster]
 fault: {do: kill-held, target: majority of voters}
+alerts: [RedisNodeCrashed]
 hold_seconds: 3
 hits: all
 per_topology:

@@ -3,4 +3,5 @@ description: SIGKILL to every server at the same moment, with the restart polici
 kind: restart
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: kill, target: all}
+alerts: [RedisNodeCrashed]
 hold_seconds: 1

@@ -3,6 +3,7 @@ description: Clients request large values from a primary, twice as much as its m
 kind: slow
 topologies: [standalone, replication, sentinel, cluster]
 fault: {do: slow-consumer, target: primary}
+alerts: [RedisSlowConsumer]
 hits: all
 objectives: {unavailable: {slow: any}, lost: {slow: 0}}   # the check `survival` decides, not the time
 hold_seconds: 2

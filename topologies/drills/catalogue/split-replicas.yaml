@@ -3,6 +3,7 @@ description: The primary, one replica and a few clients on one side, the other r
 kind: split
 topologies: [sentinel]
 fault: {do: partition, target: primary, companions: 1, clients_inside: true}
+alerts: [RedisFailover]
 load: {mode: wait, acks: all}   # only a wait for every replica that can be promoted keeps writes
 objectives: {lost: {split: 0}, unavailable: {split: any}, redundancy: 120}
 hold_seconds: 6
