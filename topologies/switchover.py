@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
+from typing import TYPE_CHECKING
 
 from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
@@ -18,7 +19,6 @@ from topologies.health.cluster_problems import can_elect
 from topologies.health.observation import NodeState, Observation, look
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.health.slots import cluster_slots
-from topologies.health.stored_copies import StaleCopy, stale_copies
 from topologies.progress import Report
 from topologies.servers.elections import election_seconds, has_recent_election
 from topologies.servers.node_connections import Fleet, Refused
@@ -26,6 +26,9 @@ from topologies.servers.replies import Replication, Reply, items, sentinel_entry
 from topologies.servers.replies import role as parse_role
 from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
 from topologies.waiting import Wait, wait_until
+
+if TYPE_CHECKING:
+    from topologies.health.stored_copies import StaleCopy
 
 POLL_SECONDS = 0.004
 CATCH_UP_SECONDS = 5.0
@@ -54,7 +57,7 @@ class Switch:
     to: NodeEntry
     takeover: bool
     named: bool = False
-    stale: StaleCopy | None = None
+    stale: "StaleCopy | None" = None
 
 
 @dataclass(frozen=True)
@@ -73,7 +76,7 @@ def decide(
     shard: int | None,
     to: str | None,
     takeover: bool,
-    stale: Mapping[str, StaleCopy] = MappingProxyType({}),
+    stale: Mapping[str, "StaleCopy"] = MappingProxyType({}),
 ) -> Switch:
     """Choose the shard and the replica to promote; raises UsageError, InvalidInput or CheckFailed when there is none."""
     observation.require_no_standby("a switchover")
@@ -118,7 +121,7 @@ def describe(switch: Switch, topology: Topology) -> str:
     return f"shard {switch.shard}: {switch.old.name if switch.old else 'nobody'} -> {successor}"
 
 
-def _freshness(state: NodeState, stale: StaleCopy | None) -> tuple[bool, bool, int]:
+def _freshness(state: NodeState, stale: "StaleCopy | None") -> tuple[bool, bool, int]:
     """Replicas that were in sync rank first, by offset; then stale ones with keys, by the time of their files."""
     if stale:
         return False, stale.keys > 0, stale.written_at
@@ -155,7 +158,7 @@ def switchover(
     inventory = access.inventory
     with Fleet(access) as fleet:
         observation = look(fleet, inventory)
-        switch = decide(inventory, observation, shard, to, takeover, stale_copies(observation, inventory) if takeover else {})
+        switch = decide(inventory, observation, shard, to, takeover, _stale_copies(observation, inventory) if takeover else {})
         if not takeover and _outwait_elections(fleet, inventory, observation, switch.shard, report):
             switch = decide(inventory, look(fleet, inventory), shard, to, takeover)
         for node in (switch.old, switch.to):
@@ -168,6 +171,12 @@ def switchover(
         promote = {"cluster": _promote_in_cluster, "sentinel": _promote_by_sentinel, "replication": _promote_directly}
         new = promote[inventory.topology](fleet, inventory, switch)
         return Switched(switch.shard, switch.old.name if switch.old else None, new.name, time.monotonic() - began)
+
+
+def _stale_copies(observation: Observation, inventory: Inventory) -> Mapping[str, "StaleCopy"]:
+    from topologies.health.stored_copies import stale_copies  # noqa: PLC0415 - it needs Docker's library, which a spreader lacks
+
+    return stale_copies(observation, inventory)
 
 
 def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observation, shard: int, report: Report) -> bool:

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from tests.live.docker_hosts import SPEC_WITH_ZONES
+from tests.live.docker_hosts import SPEC, SPEC_WITH_ZONES
 from tests.live.two_sites import SOURCE
 
 CLUSTER = {"topology": "cluster", "cluster": {"node_timeout_seconds": 2}}
@@ -38,4 +38,5 @@ PLACES = {
     "backups": Place({**CLUSTER, "backup": BACKUP}, ("lose-everything", "point-in-time", "lose-one-shard", "corrupt-backup")),
     "sites": Place(SOURCE, ("lose-site",)),
     "hosts": Place(SPEC_WITH_ZONES, ("slow-host", "isolate-host", "reboot-host", "drain-host", "lose-host", "lose-zone")),
+    "restarts": Place({**SPEC, "healing": {"steady_seconds": 5}}, ("restart-host", "shut-down-host")),
 }  # fmt: skip

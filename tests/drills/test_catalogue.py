@@ -45,7 +45,7 @@ class Drills:
     def test_drill(self, stack, machines, name, tmp_path, record_property):
         options = [] if name == self.place.drills[0] else ["--no-up"]  # that `up` keeps the roles is shown once for each stack
         options += ["--clients", "6", "--rate", "150"] if machines else []  # the hosts share the CPUs of this machine
-        options += machines.power_options if name in ("lose-host", "lose-zone") else []
+        options += machines.power_options(name) if machines else []
         result = run_drill(stack, name, tmp_path, *options, seconds=SECONDS_PER_DRILL)
         journal = journal_of(result, tmp_path)
         record_property(FIGURE, f"{name}: {journal.result}; {figures(journal)}")

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from tests.live.harness import ROOT, Stack, throw_away_stack, worker_number
+from topologies.drills.definition import POWERED, find
 from topologies.hosts.docker_context import DEFAULT_ADDRESS
 
 SCRIPT = ROOT / "tests/live/three_hosts.sh"
@@ -27,6 +28,7 @@ SPEC = {
     "memory": {"maxmemory": "64mb"},
     "replication": {"backlog": "8mb"},
     "cluster": {"node_timeout_seconds": 2},
+    "healing": {"spread": False},  # these tests look at the layout that a failover has left
 }
 ZONES = {"a": "rack-1", "b": "rack-1", "c": "rack-2", "d": "rack-3"}
 SPEC_WITH_ZONES = {**SPEC, "hosts": {name: {**host, "zone": ZONES[name]} for name, host in FOUR_HOSTS.items()}}
@@ -55,11 +57,12 @@ class Machines:
         env = {**os.environ, "HOSTS_COUNT": str(self._count), "THREE_HOSTS": str(ENVIRONMENT)}
         subprocess.run(["bash", str(SCRIPT), *words, str(self._folder)], check=True, stdin=subprocess.DEVNULL, env=env)
 
-    @property
-    def power_options(self) -> list[str]:
-        """Options of the drill `lose-host` that cut the power of a host and give it back."""
+    def power_options(self, drill: str) -> list[str]:
+        """The options with which this drill switches a host off and on; none for a drill that cannot."""
+        if find(drill).fault.do not in POWERED:
+            return []
         number = f"$(echo {{host}} | tr {''.join(ADDRESSES)} 1234)"
-        commands = {"off": f"lose {number}", "on": f"restart {number}"}
+        commands = {"off": f"{'shut_down' if drill == 'shut-down-host' else 'lose'} {number}", "on": f"restart {number}"}
         script = f"THREE_HOSTS={ENVIRONMENT} bash {SCRIPT}"
         return [f"--power-{switch}={script} {words} {self._folder} >/dev/null 2>&1" for switch, words in commands.items()]
 

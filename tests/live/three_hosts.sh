@@ -3,6 +3,7 @@
 #   three_hosts.sh up FOLDER       engines answer at tcp://10.99.0.11:2376 … 13; data below FOLDER, certificates in FOLDER/certs
 #   three_hosts.sh down FOLDER     removes containers, engines, namespaces and the bridge
 #   three_hosts.sh lose N FOLDER   host N dies at once, with all its containers
+#   three_hosts.sh shut_down N FOLDER  its engine is told to stop, as at a shutdown, and then its link goes down
 #   three_hosts.sh restart N FOLDER  it starts again
 # With THREE_HOSTS=1 they are at 10.99.1.11 … 13, beside those of somebody else.
 # Needs root, dockerd, iptables, iproute2, openssl.
@@ -80,6 +81,14 @@ lose() {
     # shellcheck disable=SC2046 # one argument for each process
     kill -KILL "$pid" $(pgrep -f -- "$2/h$1/exec" || true) 2>/dev/null || true
     while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
+}
+
+shut_down() {
+    local pid
+    pid="$(cat "$2/h$1/pid")"
+    kill -TERM "$pid"
+    while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
+    ip link set "rt$ENVIRONMENT-vh$1" down
 }
 
 # A host that was lost gets a new namespace. In the old one, the interfaces of its killed containers live on until their

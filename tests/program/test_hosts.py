@@ -158,3 +158,19 @@ def test_an_update_that_would_start_nodes_without_their_data_is_refused(
     assert [failure for failure in failures if reason is None or reason not in failure.reason] == []
     assert bool(failures) == (reason is not None)
     assert provider.check({}, new).failures == [], "a new stack may be anywhere"
+
+
+def test_each_host_of_a_cluster_has_a_spreader_with_nothing_but_the_configuration(plan, resources):
+    for name in HOSTS:
+        spreader = resources[f"spreader-{name}"]
+        assert provider_of(spreader) == f"host-{name}"
+        assert [(volume["volumeName"], volume["readOnly"]) for volume in spreader.inputs["volumes"]] == [
+            (plan.config_volume, True)
+        ]
+        assert PASSWORDS["admin"] not in json.dumps(spreader.inputs)
+
+
+@pytest.mark.parametrize(("topology", "healing"), [("cluster", {"spread": False}), ("sentinel", {})])
+def test_other_stacks_have_no_spreader(topology, healing):
+    recorder, _ = register(plan_of(topology, tls="required", hosts=HOSTS, healing=healing))
+    assert [resource.name for resource in recorder.resources if "spreader" in resource.name] == []

@@ -164,12 +164,14 @@ def judge(fleet: Fleet, access: Access, observation: Observation, kept: Future[K
 
 def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
     access = stack.access()
-    with Fleet(access) as fleet, ThreadPoolExecutor(2) as pool:
+    with Fleet(access) as fleet, ThreadPoolExecutor(3) as pool:
         first = look(fleet, access.inventory)
         running = [node.name for node in first.answering]
         of_hosts = pool.submit(host_hints, access.inventory, running)
         kept = pool.submit(list_kept_files, access.inventory, running)
+        returned = pool.submit(_returned_hosts, stack, access.inventory)
         judged = judge(fleet, access, first, kept)
+        judged = replace(judged, warnings=(*judged.warnings, *returned.result()))
         if judged.state is not StackState.OK:
             from topologies.hosts.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
 
@@ -189,6 +191,14 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         else:
             raise Unreachable(_without_answer(judged, access.inventory))
     return exit_code_of(first, judged)
+
+
+def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[str, ...]:
+    if not any(host.drained for host in inventory.declared.hosts.values()):
+        return ()
+    from topologies.provision.lifecycle.old_copies import returned_hosts  # noqa: PLC0415 - slow, and not every stack needs it
+
+    return tuple(returned_hosts(stack, inventory))
 
 
 def _without_answer(judged: StackVerdict, inventory: Inventory) -> str:

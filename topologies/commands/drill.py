@@ -13,7 +13,7 @@ from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.drills import run_drills as drills
-from topologies.drills.definition import catalogue, find
+from topologies.drills.definition import POWERED, catalogue, find
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
 from topologies.drills.faults.host_loss import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
@@ -71,7 +71,7 @@ OriginOption = Annotated[
 PowerOffOption = Annotated[
     str | None,
     typer.Option(
-        metavar="COMMAND", help="For lose-host: cuts the power of the machine {host}, for example `virsh destroy {host}`."
+        metavar="COMMAND", help="For drills that take a host away: turns the machine {host} off, as `virsh destroy {host}` does."
     ),
 ]
 PowerOnOption = Annotated[str | None, typer.Option(metavar="COMMAND", help="Turns that machine on again.")]
@@ -137,8 +137,10 @@ def run_drill(
 ) -> ExitCode:
     """Run one drill and write its report."""
     drill = find(name)
-    if bool(power_off) != bool(power_on) or (power_off and drill.fault.do != "lose-host"):
-        raise UsageError("--power-off and --power-on belong together, and to the drills lose-host and lose-zone")
+    if bool(power_off) != bool(power_on) or (power_off and drill.fault.do not in POWERED):
+        raise UsageError(
+            "--power-off and --power-on belong together, and to lose-host, lose-zone, restart-host or shut-down-host"
+        )
     if command is not None and not command.strip():
         raise UsageError("--with is empty; write for example --with 'npm test'")
     origin_url = read_origin(origin) if origin else ""

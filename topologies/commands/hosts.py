@@ -8,7 +8,7 @@ import typer
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, project_of, stack_of
 from topologies.converge.return_to_shards import return_to_shards
 from topologies.converge.spread_primaries import spread_primaries
-from topologies.errors import ExitCode, InvalidInput
+from topologies.errors import ExitCode, InvalidInput, UsageError
 from topologies.hosts.host_check import find_host_problems, read_hosts, with_network
 from topologies.hosts.images.provide import provide_on_hosts
 from topologies.hosts.swarm import join_hosts
@@ -16,6 +16,7 @@ from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
 from topologies.plural import plural
 from topologies.provision.lifecycle import host_changes
+from topologies.provision.lifecycle.overdue_host import forget_if_due
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
 from topologies.stack.lock import UPDATE
@@ -100,12 +101,21 @@ def resume(context: typer.Context, host: HostArgument, stack: NameOption = None)
 @app.command()
 def forget(
     context: typer.Context,
-    host: HostArgument,
+    host: Annotated[str | None, typer.Argument(metavar="[HOST]", help="Its name in the spec.", show_default=False)] = None,
     stack: NameOption = None,
+    if_due: Annotated[
+        bool, typer.Option("--if-due", help="Forget the host that has been away for longer than the spec allows. For cron.")
+    ] = False,
     accept_loss: Annotated[bool, typer.Option("--accept-loss", help="Also when no other host has a copy of its data.")] = False,
 ) -> int:
     """Give up a host that is lost for good. Its nodes are recreated on other hosts from the remaining copies.
 
     The host `local` is the machine with the backup agent; the machine that runs this command replaces it.
     """
+    if if_due == (host is not None):
+        raise UsageError("name the host to forget, or use --if-due")
+    if if_due and accept_loss:
+        raise UsageError("--if-due never gives up data; name the host to use --accept-loss")
+    if host is None:
+        return forget_if_due(stack_of(context, stack))
     return host_changes.forget(stack_of(context, stack), host, accept_loss)

@@ -25,8 +25,13 @@ Action = Literal[
     "kill", "kill-held", "hang", "stop", "partition", "loss", "slow-link", "flapping", "slow-consumer", "switchover", "reshard",
     "remove", "rolling-restart", "power-loss", "fill-disk", "lose-data", "corrupt-backup", "flush", "rotate-passwords",
     "rotate-certificates", "rotate-ca", "enable-tls", "lose-host", "drain-host", "kill-endpoint", "lose-site", "kill-process",
+    "restart-host", "shut-down-host",
 ]  # fmt: skip
 """`topologies.drills.faults.create` has a fault for each."""
+SELF_HEALING = ("restart-host", "shut-down-host")
+"""Actions after which the stack must heal by itself, so that its spreaders act during the drill."""
+POWERED = ("lose-host", *SELF_HEALING)
+"""Actions that can use the user's commands to switch a machine off and on."""
 Seconds = Annotated[float, Field(ge=0, le=600)]
 
 
@@ -149,7 +154,7 @@ class Drill(_Model):
         stack = inventory.stack
         if inventory.topology not in self.topologies:
             return f"{self.name} is for {', '.join(self.topologies)}, and {stack} is {inventory.topology}"
-        deletes_a_copy = self.fault.do in ("remove", "lose-host")
+        deletes_a_copy = self.fault.do in ("remove", *POWERED)
         if (needed := max(self.fault.companions, int(deletes_a_copy))) > inventory.replicas:
             return f"{self.name} needs {plural(needed, 'replica')}, and {stack} has {inventory.replicas}"
         if self.changes_other_stack and not can_be_site(inventory.declared):
@@ -182,6 +187,10 @@ class Drill(_Model):
         hosts, zones = len(inventory.docker_hosts), len(set(inventory.zones.values()))
         if hosts == 1:
             return f"{self.name} needs several Docker hosts, and {inventory.stack} has one"
+        spreads = inventory.topology != "cluster" or inventory.spec.get("healing", {}).get("spread")
+        if self.fault.do in SELF_HEALING and not spreads:
+            turn_on = f"redis-topologies up --stack {inventory.stack} --set healing.spread=true"
+            return f"{self.name} needs spreaders, and {inventory.stack} has none; run `{turn_on}`"
         if self.fault.target == "zone" and not 1 < zones < hosts:
             return f"{self.name} needs a zone with several of the hosts, and others; {inventory.stack} has none"
         return None

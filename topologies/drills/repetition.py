@@ -105,10 +105,12 @@ class RepetitionRun:
         if not self.load.wait_writable(self.access.inventory.shards, self.load.clock.now(), RECOVERY_SECONDS):
             self._report(f"some clients cannot write {RECOVERY_SECONDS:g} s after the heal")
         problem = wait_until_steady(self.access, STEADY_SECONDS, self.report_progress, self.drill.settle_seconds)
+        unhealed = f"the stack was not healthy {STEADY_SECONDS:g} s after the heal: {problem}" if problem else None
+        unhealed = unhealed or self.fault.await_self_healing()
         self.load.check()
-        if problem is not None:
+        if unhealed:
             now = self.load.clock.now()
-            self._record_fault("unhealthy", now, now, f"the stack was not healthy {STEADY_SECONDS:g} s after the heal: {problem}")
+            self._record_fault("unhealthy", now, now, unhealed)
         if self.drill.load and self.drill.load.requests:
             self._send_enough(self.drill.load.requests)
 

@@ -15,7 +15,7 @@ from topologies.converge.hand_back import hand_back
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.drills import steady_state, user_command
 from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
-from topologies.drills.definition import Drill
+from topologies.drills.definition import POWERED, SELF_HEALING, Drill
 from topologies.drills.events import VERSION, Phase, Start
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.create import Scene, create_fault
@@ -39,6 +39,7 @@ from topologies.health.hosts import majority_warnings
 from topologies.health.observation import Observation, observe
 from topologies.monitoring.operations import noted
 from topologies.progress import Report
+from topologies.servers.announcements import announced_operation
 from topologies.servers.node_connections import Fleet
 from topologies.spec.failover_time import failover_bound
 from topologies.stack.inventory import Access, Inventory, NodeEntry
@@ -52,7 +53,7 @@ LASTS_UNTIL_HEALED = frozenset({"crash", "hang", "partition", "split", "power-lo
 """Kinds of faults after which writes come back only with the heal, unless a replica takes over."""
 WHOLE_HOSTS = ("host", "zone")
 """Targets (`fault.target`) that are machines."""
-ENDS_SERVERS = frozenset({"kill", "kill-process", "lose-host", "kill-held", "stop", "remove", "rolling-restart"})
+ENDS_SERVERS = frozenset({"kill", "kill-process", "kill-held", "stop", "remove", "rolling-restart", *POWERED})
 """Actions (`fault.do`) that end a server process, so that only its persisted data remains."""
 
 
@@ -127,6 +128,10 @@ class DrillRunner:
         cannot be used.
         """
         self._require_fit()
+        with nullcontext() if self._drill.fault.do in SELF_HEALING else announced_operation(self._access):
+            return self._run_repetitions()
+
+    def _run_repetitions(self) -> Journal:
         started = _now()
         wait_until_steady(self._access, self._request.patience_seconds, self._report_progress)
         observation = steady_state.require_steady(self._access)

@@ -12,15 +12,19 @@ from topologies.stack.inventory import Inventory
 RETURN = "start that host again: its nodes join by themselves; redis-topologies hosts check --stack {stack}"
 
 
+def silent_host_names(observation: Observation, inventory: Inventory) -> tuple[str, ...]:
+    """Hosts of which no node answers."""
+    answering = {inventory.node(node.name).docker_host for node in observation.answering}
+    return tuple(host for host in inventory.docker_hosts if host not in answering)
+
+
 def silent_hosts(observation: Observation, inventory: Inventory) -> tuple[PlainProblem, ...]:
     """Hosts of which no node answers, while others do."""
     if len(inventory.docker_hosts) == 1 or not observation.answering:
         return ()
-    answering = {inventory.node(node.name).docker_host for node in observation.answering}
     return tuple(
         PlainProblem("silent", names, f"no node on host {host} answers: {', '.join(names)}", remedy=RETURN)
-        for host in inventory.docker_hosts
-        if host not in answering
+        for host in silent_host_names(observation, inventory)
         if (names := tuple(node.name for node in inventory.nodes if node.docker_host == host))
     )
 

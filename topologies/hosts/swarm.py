@@ -1,6 +1,8 @@
 """Joins the Docker hosts of a stack to one swarm, whose overlay network connects their containers. No Swarm service is used."""
 
+import math
 from collections.abc import Collection, Iterable, Mapping
+from datetime import datetime
 from typing import Any
 
 from docker.errors import APIError
@@ -92,6 +94,21 @@ def remove_host(others: Mapping[str, HostSpec], lost: HostSpec) -> None:
                 )
     except APIError as error:
         raise Unreachable(f"the swarm still has the host at {lost.address}: {error.explanation or error}; try again") from None
+
+
+def seconds_down(client: Any, address: str) -> float | None:
+    """For how long the swarm has known the host at `address` to be down, by the swarm's clock; None while it is not down.
+
+    A new leader starts to count again. A host that the swarm has forgotten counts as down for ever. Raises Unreachable.
+    """
+    try:
+        member = {_address(one): one for one in client.api.nodes()}.get(address)
+        now = datetime.fromisoformat(client.info()["SystemTime"])
+    except APIError as error:
+        raise Unreachable(f"the other hosts cannot say whether {address} is down: {error.explanation or error}") from None
+    if member is None:
+        return math.inf
+    return (now - datetime.fromisoformat(member["UpdatedAt"])).total_seconds() if member["Status"]["State"] == DOWN else None
 
 
 def unknown_managers(members: Iterable[Mapping[str, Any]], known: Collection[str]) -> list[Mapping[str, Any]]:

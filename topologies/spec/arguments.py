@@ -144,6 +144,9 @@ class EmailArgs(TypedDict, total=False):
 class EndpointSettingsArgs(TypedDict, total=False):
     """HAProxy in front of the nodes, for clients that know one URL and nothing of failovers."""
 
+    name: str | None
+    """a DNS name of all hosts, or the name or address of your load balancer. The URL for applications outside Docker and the
+    certificates carry it, and each endpoint gets a port for health checks; default: the first host"""
     wait_seconds: float | str
     """how long a new connection waits while there is no primary"""
 
@@ -164,6 +167,19 @@ class EngineArgs(TypedDict, total=False):
     modules: Sequence[str] | str | None
     """`all`, `none`, or a list of the image's modules (`json`, `search`) and of paths, with arguments; default: what the
     stack has, and for a new one all that its image loads by itself"""
+
+
+class HealingSettingsArgs(TypedDict, total=False):
+    """These fields have an effect only with `hosts`."""
+
+    spread: bool
+    """in a cluster, a small container on each host hands primaries back by planned switchovers, when failovers have left so
+    many on one host that its loss would stop all failovers"""
+    steady_seconds: int | str
+    """how long all nodes must have worked before that; ten times as long if a host flaps"""
+    forget_after_seconds: int | str | None
+    """how long a host may be away before `hosts forget --if-due` recreates its nodes on the other hosts, for example `10m`.
+    Allow for the longest reboot; default: the command refuses to run"""
 
 
 class HostArgs(TypedDict, total=False):
@@ -409,6 +425,7 @@ class CommonArgs(TypedDict, total=False):
     network: NetworkArgs
     hosts: Mapping[str, HostArgs]
     """machines on which the nodes are spread, by name; default: all on one Docker engine"""
+    healing: HealingSettingsArgs
     tls: TlsSettingsArgs | Literal["off", "preferred", "required"]
     """encryption: `off`, `preferred` (plaintext is accepted too) or `required`"""
     rotation: RotationSettingsArgs

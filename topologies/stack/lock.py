@@ -1,13 +1,14 @@
 """Which operations on a stack exclude each other, and the locks that enforce it.
 
-These are file locks of one machine. The kernel releases them when the process ends, however it ends.
+These are file locks of one machine. The kernel releases them when the process ends, however it ends. The spreaders of a stack
+run elsewhere, and learn of a lock through `servers/announcements.py`.
 """
 
 import fcntl
 import hashlib
 import os
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 from topologies.errors import Busy
@@ -43,6 +44,8 @@ EXCLUDES: dict[str, tuple[str, ...]] = {
     REHEARSAL: (),
 }
 """What cannot run beside an operation, apart from a second one of its kind. docs/guide/locks.md shows it to users."""
+ANNOUNCED = (UPDATE, RESTORE, MIGRATION, RESHARD, REPAIR, SWITCHOVER)
+"""Operations during which no spreader moves a primary. A drill announces itself, unless the spreaders are what it tests."""
 
 OWN_DRILL = "REDIS_TOPOLOGIES_OWN_DRILL"
 """Environment variable: the stack whose drill this process is a part of. A drill runs updates and restores itself."""
@@ -52,8 +55,11 @@ LOCKS = "redis-topologies-locks"
 class Locks:
     """The locks of the stack `name`, which Pulumi's stack `home` holds. A throwaway stack has no home."""
 
-    def __init__(self, name: str, home: PulumiStack | None = None) -> None:
+    def __init__(
+        self, name: str, home: PulumiStack | None = None, announce: Callable[[], AbstractContextManager[None]] = nullcontext
+    ) -> None:
         self._name = name
+        self._announce = announce
         self._home = home
         self._is_in_own_drill = os.environ.get(OWN_DRILL) == name
 
@@ -90,6 +96,8 @@ class Locks:
                 held.enter_context(self._as_own_drill())
             if self._home:
                 self._home.forget()  # the previous holder may have changed the stack
+            if task in ANNOUNCED:
+                held.enter_context(self._announce())
             yield
 
     def require_no_rival(self, task: str) -> None:

@@ -191,7 +191,10 @@ class SavedStack(ProgramStack):
 
     @cached_property
     def locks(self) -> Locks:
-        return Locks(self.name)
+        return Locks(self.name, announce=self._announce)
+
+    def _may_have_spreaders(self) -> bool:
+        return True
 
     def reread(self) -> DeployedAccess:
         return self.access()

@@ -4,6 +4,7 @@ import os
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.lock import Locks
 from topologies.stack.stack_config import PROJECT
+from topologies.stack.state_resources import SPREADER, resources_in
 
 Changes = Mapping[str, str | None]
 """Overrides of a spec by the paths of their fields, as YAML. None removes an override."""
@@ -94,7 +96,20 @@ class Stack(ABC):
 
     @cached_property
     def locks(self) -> Locks:
-        return Locks(self.name, self.home)
+        return Locks(self.name, self.home, self._announce)
+
+    def _announce(self) -> AbstractContextManager[None]:
+        """Keep the stack's spreaders from moving primaries. A stack that is not up has none that could."""
+        with suppress(Unreachable):
+            if self._may_have_spreaders():
+                from topologies.servers.announcements import announced_operation  # noqa: PLC0415 - slow, and few stacks need it
+
+                return announced_operation(self.access())
+        return nullcontext()
+
+    def _may_have_spreaders(self) -> bool:
+        """A quick look that decrypts nothing."""
+        return any(SPREADER in resource["urn"] for resource in resources_in(self.home.export()))
 
     def access(self) -> "DeployedAccess":
         """Its inventory and credentials. Raises Unreachable when it is not up."""

@@ -7,6 +7,8 @@ from topologies.stack.kept import stack_of
 
 State = Mapping[str, Any]
 Resource = dict[str, Any]
+SPREADER = "spreader"
+"""Part of the names of the resources for `topologies/spreader`."""
 
 
 def resources_in(state: State) -> list[Resource]:

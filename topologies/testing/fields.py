@@ -35,6 +35,7 @@ class SandboxFields(TypedDict, total=False):
 
     # A sandbox ignores these.
     hosts: Mapping[str, arguments.HostArgs]
+    healing: arguments.HealingSettingsArgs
     data: arguments.DataArgs
     change: arguments.ChangeArgs
     backup: arguments.BackupSettingsArgs

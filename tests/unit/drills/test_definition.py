@@ -36,6 +36,7 @@ FAILING_OVER = {"sentinel", "cluster"}
         ("rotate-certificates", ALL), ("rotate-ca", ALL), ("enable-tls", ALL),
         ("lose-host", REPLICATED), ("lose-zone", REPLICATED), ("lose-site", ALL - {"cluster"}), ("crash-process", FAILING_OVER),
         ("reboot-host", FAILING_OVER), ("isolate-host", FAILING_OVER), ("slow-host", FAILING_OVER),
+        ("restart-host", FAILING_OVER), ("shut-down-host", FAILING_OVER),
         ("reboot-all", FAILING_OVER), ("drain-host", FAILING_OVER), ("crash-endpoint", {"replication", "sentinel"}),
     ],
 )  # fmt: skip

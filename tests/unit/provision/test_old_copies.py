@@ -48,11 +48,14 @@ def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatc
     former = next(host for host in "abc" if host != node.docker_host)
     deleted: list[str] = []
     said: list[str] = []
-    engine = SimpleNamespace(api=SimpleNamespace(remove_volume=deleted.append))
+    users = [{"Names": [f"/{node.container}"]}]
+    engine = SimpleNamespace(api=SimpleNamespace(remove_volume=deleted.append, address="ssh://old", containers=lambda **_: users))
     stack = SimpleNamespace(access=lambda: SimpleNamespace(inventory=shop))
     monkeypatch.setattr(module, "volumes_of", lambda *_: (node.volume,))
     monkeypatch.setattr(module, "observe", lambda _: observed(shop, {node.name: primary(node.name)}))
-    with pytest.raises(CheckFailed, match=f"may be the only copy.*docker volume rm {node.volume}$"):
+    with pytest.raises(
+        CheckFailed, match=f"only copy.*rm --force {node.container}`, `docker -H ssh://old volume rm {node.volume}`"
+    ):
         require_no_old_copies(stack, former, engine)
     require_no_old_copies(stack, node.docker_host, engine)
     delete_old_copies(stack, {former: engine}, frozenset(), said.append)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from topologies.drills.definition import Drill, FaultPlan
+from topologies.drills.definition import POWERED, Drill, FaultPlan
 from topologies.drills.faults.accidental_flush import Flush
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import CorruptBackup, LoseData
@@ -14,6 +14,7 @@ from topologies.drills.faults.endpoints import endpoints_as_nodes
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.host_drain import DrainHost
 from topologies.drills.faults.host_loss import LoseHost, PowerSwitch
+from topologies.drills.faults.host_restart import RestartHost, ShutDownHost
 from topologies.drills.faults.network import FlappingLink, PacketLoss, Partition, SlowLink
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.planned_change import Reshard, Switchover
@@ -54,7 +55,7 @@ def create_fault(drill: Drill, scene: Scene, targets: Targets) -> Fault:
     """The fault of a drill on these nodes."""
     if drill.fault.do == "hang" and drill.then == "takeover":
         return HangUntilRestart(scene.containers, targets)
-    if drill.fault.target in ("host", "zone") and drill.fault.do in ("lose-host", "partition", "stop"):
+    if drill.fault.target in ("host", "zone") and drill.fault.do in (*POWERED, "partition", "stop"):
         targets = [*targets, *endpoints_as_nodes(scene.containers, {node.docker_host for node in targets})]
     return FAULTS[drill.fault.do](scene, drill.fault, targets)
 
@@ -79,6 +80,10 @@ def _rotate(rotation: type[Rotate], scene: Scene, plan: FaultPlan, targets: Targ
     return rotation(scene.containers, targets, scene.access, plan.grace_seconds, scene.renew_logins, scene.report_progress)
 
 
+def _restart_host(restart: type[RestartHost], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return restart(scene.containers, targets, scene.power, scene.access, scene.report_progress)
+
+
 def _slow_consumer(scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
     inside = scene.clients_in_network
     addresses = {node.name: inside_endpoint(node) if inside else endpoint(node) for node in targets}
@@ -94,6 +99,8 @@ FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     ),
     "kill-held": lambda scene, _plan, targets: KillAndKeepDown(scene.containers, targets),
     "lose-host": lambda scene, _plan, targets: LoseHost(scene.containers, targets, scene.power),
+    "restart-host": partial(_restart_host, RestartHost),
+    "shut-down-host": partial(_restart_host, ShutDownHost),
     "lose-site": lambda scene, _plan, targets: LoseSite(scene.containers, targets, scene.access, scene.report_progress),
     "drain-host": lambda scene, _plan, targets: DrainHost(scene.containers, targets, scene.access),
     "hang": lambda scene, _plan, targets: Hang(scene.containers, targets),

@@ -82,6 +82,10 @@ class Fault(ABC):
     def heal(self) -> str:
         """Undo it and wait until it is undone; returns what was done."""
 
+    def await_self_healing(self) -> str | None:
+        """After the heal, wait for what the stack must repair by itself; returns what it has not repaired."""
+        return None
+
     def for_each_target(self, what: str, look: Callable[[NodeEntry], str | None], seconds: float = EVIDENCE_SECONDS) -> str:
         """Wait until `look` returns a sentence for every target; `what` is what was expected of each."""
         sentences = self.containers.each(

@@ -13,6 +13,8 @@ from docker.errors import APIError
 from topologies.converge.leaving_nodes import takes_no_part
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import Observation, observe
+from topologies.hosts.docker_client import clients_or_errors
+from topologies.hosts.engine_state import managed_swarm
 from topologies.provision.lifecycle.recovery import volumes_of
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.stack import Stack
@@ -61,9 +63,30 @@ def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
     if found := _find(stack, {host: engine}):
         raise CheckFailed(
             f"host {host} has data of {', '.join(old.node.name for old in found)} from an earlier time, which may be the only "
-            f"copy. If nobody needs it, delete it there, then run `redis-topologies up --stack {stack}`: "
-            f"docker volume rm {' '.join(old.volume for old in found)}"
+            f"copy. If nobody needs it, run {_deletion(engine, found)} and `redis-topologies up --stack {stack}`"
         )
+
+
+def returned_hosts(stack: Stack, inventory: Inventory) -> Iterator[str]:
+    """What to do with each forgotten host that answers again. It is known by its old copies, which a drain would have deleted."""
+    drained = {name: host for name, host in inventory.declared.hosts.items() if host.drained}
+    for name, engine in clients_or_errors(drained).items() if drained else ():
+        if isinstance(engine, Unreachable) or not (found := _find(stack, {name: engine})):
+            continue
+        rejoin = f"`docker -H {drained[name].docker} swarm leave --force`, `redis-topologies hosts join --stack {stack}`, "
+        yield (
+            f"host {name} is back, and takes no part in the stack. It has old data of {', '.join(old.node.name for old in found)}"
+            f". To delete that and use the host again, run {_deletion(engine, found)}, "
+            f"{'' if managed_swarm(engine.info()) else rejoin}and `redis-topologies hosts resume {name} --stack {stack}`"
+        )
+
+
+def _deletion(engine: Any, found: Sequence[OldCopy]) -> str:
+    """The commands that delete old copies. Docker deletes no volume that a container still has, even a stopped one."""
+    docker, volumes = f"docker -H {engine.api.address}", [old.volume for old in found]
+    users = sorted(entry["Names"][0].lstrip("/") for entry in engine.api.containers(all=True, filters={"volume": volumes}))
+    removal = f"`{docker} rm --force {' '.join(users)}`, " if users else ""
+    return f"{removal}`{docker} volume rm {' '.join(volumes)}`"
 
 
 def delete_old_copies(

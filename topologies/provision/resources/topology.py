@@ -221,6 +221,7 @@ class Topology(pulumi.ComponentResource):
         endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self, args.with_ulimits)
         convergence = _convergence(args, base, [*containers, *endpoints], self)
         _back_up(plan, base, convergence, self)
+        _spread(args, base, convergence, self)
         primary = published_primary(plan, base.stack, containers, convergence, self)
         passwords = base.credentials.passwords
         found = pulumi.Output.all(
@@ -281,8 +282,9 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
         )
     )
     of_agent, beside_nodes = _agent_files(plan, passwords, ca)
-    all_files = pulumi.Output.all(files, beside_nodes).apply(lambda known: known[0] | known[1])
     declared = pulumi.Output.all(ca, shown, logins).apply(lambda known: outputs.inventory(plan, "", "", *known))
+    of_spreaders = declared.apply(partial(_spreader_files, plan))
+    all_files = pulumi.Output.all(files, beside_nodes, of_spreaders).apply(lambda known: known[0] | known[1] | known[2])
     # The carrier's labels record this update's target for the next one, so a refused update must not replace it.
     guards = [credentials] if args.existing else []
     stored = {next(iter(hosts)): declared}  # one copy in the state is enough
@@ -451,6 +453,25 @@ def _back_up(plan: Plan, base: _Foundation, convergence: pulumi.Resource, parent
         from topologies.provision.resources.file_servers import file_servers  # noqa: PLC0415
 
         file_servers(plan, base.hosts, after, parent)
+
+
+def _spread(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource, parent: pulumi.Resource) -> None:
+    """Start the spreaders, if the spec has them."""
+    if not args.plan.spec.has_spreaders:
+        return
+    from topologies.provision.resources.spreaders import announce_update, spreaders  # noqa: PLC0415 - slow
+
+    if args.existing and not pulumi.runtime.is_dry_run():
+        base.stack.apply(announce_update)
+    spreaders(args.plan, base.hosts, base.network, convergence, parent)
+
+
+def _spreader_files(plan: Plan, inventory: Mapping[str, Any]) -> dict[str, str]:
+    if not plan.spec.has_spreaders:
+        return {}
+    from topologies.provision.resources.spreaders import spreader_files  # noqa: PLC0415 - slow
+
+    return spreader_files(inventory)
 
 
 def _certificates(args: TopologyArgs, parent: pulumi.Resource) -> tuple[pulumi.Output[str], pulumi.Output[dict[str, str]]]:

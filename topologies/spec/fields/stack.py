@@ -12,6 +12,7 @@ from topologies.byte_sizes import MIB, Bytes
 from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLocation
 from topologies.spec.fields.endpoint import EndpointSettings
 from topologies.spec.fields.engine import EngineSpec
+from topologies.spec.fields.healing import HealingSettings
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.rotation import RotationSettings
@@ -334,6 +335,7 @@ class Spec(_Model):
     hosts: dict[str, HostSpec] = Field(
         default_factory=dict, description="machines on which the nodes are spread, by name; default: all on one Docker engine"
     )
+    healing: HealingSettings = HealingSettings()
     tls: Tls = Field(TlsSettings(), description="encryption: `off`, `preferred` (plaintext is accepted too) or `required`")
     rotation: RotationSettings = RotationSettings()
     limits: LimitsSpec = LimitsSpec()
@@ -413,6 +415,11 @@ class Spec(_Model):
     @property
     def sentinel_count(self) -> int:
         return self.sentinel.count if self.topology == "sentinel" else 0
+
+    @property
+    def has_spreaders(self) -> bool:
+        """Whether agents on the hosts spread the primaries. Only in a cluster do the primaries vote."""
+        return self.healing.spread and self.topology == "cluster" and bool(self.hosts) and self.replica_count > 0
 
     @property
     def encrypts_links(self) -> bool:

@@ -1,0 +1,80 @@
+"""A Docker host restarts, and nobody gives a command: the stack must get ready for the next loss by itself."""
+
+from collections.abc import Sequence
+from typing import ClassVar
+
+from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault_failed import FaultFailed
+from topologies.drills.faults.host_loss import BOOT_SECONDS, POLL_SECONDS, SWITCH_SECONDS, LoseHost, PowerSwitch
+from topologies.drills.faults.process import Stop
+from topologies.errors import Unreachable
+from topologies.health.guarantees import host_loss_problems
+from topologies.health.observation import observe
+from topologies.health.problems import shape_problems
+from topologies.hosts.docker_client import docker_client
+from topologies.hosts.node_containers import uptime_seconds
+from topologies.progress import Report
+from topologies.spreader.steadiness import FLAP_SECONDS
+from topologies.stack.inventory import Access, NodeEntry
+from topologies.waiting import Wait, retry
+
+SPREAD_SECONDS = 30.0
+"""Time for the switchovers, after `healing.steady_seconds`."""
+NEVER = "0001-"
+"""How Docker begins the time at which a container that has never stopped has finished."""
+
+
+class RestartHost(LoseHost):
+    """A power cut. With a switch, the heal only turns the power on. Without one, the drill starts the containers."""
+
+    name: ClassVar[str] = "restart-host"
+
+    def __init__(
+        self, containers: StackContainers, targets: Sequence[NodeEntry], power: PowerSwitch | None, access: Access, report: Report
+    ) -> None:
+        super().__init__(containers, targets, power)
+        self._access, self._report = access, report
+
+    def prepare(self) -> None:
+        """Wait until a further failure of this host does not count as flapping."""
+        node, wait = self.targets[0], Wait("the pause between two restarts", FLAP_SECONDS, POLL_SECONDS)
+        if not self.containers.inventory.declared.has_spreaders or self.containers.state(node)["FinishedAt"].startswith(NEVER):
+            return
+        while uptime_seconds(self.containers.engines.of(node), self.containers.state(node)) < FLAP_SECONDS and wait.pause():
+            pass
+
+    def evidence(self) -> str:
+        """A command that shuts a machine down may return before it is off."""
+        return retry("the host to be off", super().evidence, SWITCH_SECONDS, POLL_SECONDS, on=(FaultFailed,))
+
+    def heal(self) -> str:
+        """The second call, at the end of the repetition, also starts what Docker has left stopped."""
+        if self._power is None or not self._is_off:
+            return super().heal()
+        (host,) = self._hosts
+        self._power.press(self._power.on, host)
+        self._is_off = False
+        address = self.containers.inventory.engine_address(host)
+        retry(f"{host} to boot", lambda: docker_client(address).close(), BOOT_SECONDS, POLL_SECONDS, on=(Unreachable,))
+        self.containers.engines.reconnect()
+        return f"the power of {host} is on again"
+
+    def await_self_healing(self) -> str | None:
+        inventory = self._access.inventory
+        wait = Wait("a safe layout", inventory.declared.healing.steady_seconds + SPREAD_SECONDS, POLL_SECONDS)
+        while True:
+            observation = observe(self._access)
+            if not (problems := [*shape_problems(observation, inventory), *host_loss_problems(observation, inventory)]):
+                self._report(f"  the stack survives the loss of any host again, {wait.elapsed:.0f} s after all nodes were back")
+                return None
+            if not wait.pause():
+                return f"{wait.elapsed:.0f} s after all nodes were back, {problems[0].text}"
+
+
+class ShutDownHost(RestartHost):
+    """A clean shutdown, in which the primaries hand over."""
+
+    name: ClassVar[str] = "shut-down-host"
+
+    def inject(self) -> str:
+        return super().inject() if self._power else Stop(self.containers, self.targets).inject()
