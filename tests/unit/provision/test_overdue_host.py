@@ -10,6 +10,8 @@ from tests.unit.observations import inventory_of, observed, primary, replica
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.hosts.swarm import seconds_down
 from topologies.provision.lifecycle import overdue_host
+from topologies.spec.checks import check
+from topologies.spec.load import spec_from_data
 
 FIELDS = {"tls": "required", "hosts": hosts(3), "replicas": 1, "change": {"accept_loss": True}}
 STACK = inventory_of("replication", healing={"forget_after_seconds": 600}, **{**FIELDS, "replicas": 2})
@@ -77,3 +79,10 @@ def test_the_swarm_tells_the_time_by_its_own_clock(address, state, expected):
         api=SimpleNamespace(nodes=lambda: [member]), info=lambda: {"SystemTime": "2026-01-01T12:01:30.5+02:00"}
     )
     assert seconds_down(client, address) == expected
+
+
+@pytest.mark.parametrize(("replicas", "is_warned"), [(1, False), (2, True)])
+def test_a_grace_period_without_a_spare_host_gets_a_warning(replicas, is_warned):
+    fields = {"topology": "sentinel", **FIELDS, "replicas": replicas, "healing": {"forget_after_seconds": "10m"}}
+    warnings = check(spec_from_data(fields, "the spec", "shop"), "shop").warnings
+    assert any("nowhere to go" in warning.located for warning in warnings) == is_warned

@@ -22,6 +22,7 @@ def hosts(spec: Spec) -> Iterator[SpecFinding]:
         return
     yield from _names_and_addresses(spec)
     yield from _copies(spec)
+    yield from _spare_host(spec)
     yield from _majority(spec)
     yield from _encryption_and_ports(spec)
     yield from _subnet(spec)
@@ -59,6 +60,13 @@ def _copies(spec: Spec) -> Iterator[SpecFinding]:
         fewer = f", or use replicas {machines - 1}" if machines > 1 else ", or leave hosts out to have all nodes on one engine"
         reason = f"names {plural(machines, 'machine')}, but a primary and its replicas need {copies}, because none may share one"
         yield refuse("hosts", NO_VALUE, reason, f"add {copies - machines}{fewer}", "replicas")
+
+
+def _spare_host(spec: Spec) -> Iterator[SpecFinding]:
+    grace, copies = spec.healing.forget_after_seconds, spec.replica_count + 1
+    if grace is not None and copies == sum(not host.drained for host in spec.hosts.values()):
+        reason = f"but each of the {copies} hosts has a copy of every shard, so the nodes of a lost one have nowhere to go"
+        yield warn("healing.forget_after_seconds", grace, reason, "add a host, or use fewer replicas", "hosts", "replicas")
 
 
 def _majority(spec: Spec) -> Iterator[SpecFinding]:
