@@ -100,6 +100,13 @@ restart() {
         connect "$1"
     fi
     start "$1" "$2"
+    cron "$1" "$2" || echo "host $1 has containers that do not start" >&2
+}
+
+# Runs the line that the guide puts into each host's crontab.
+cron() {
+    DOCKER_CERT_PATH="$2/certs" DOCKER_TLS_VERIFY=1 DOCKER_HOST="tcp://$(address "$1"):2376" \
+        sh -c "$(sed -n 's/^\* \* \* \* \* docker /docker /p' "$(dirname "$0")/../../docs/guide/hosts.md")"
 }
 
 down() {

@@ -15,6 +15,7 @@ from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.health.guarantees import host_loss_problems
 from topologies.health.observation import observe
+from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.announcements import announced_operation
 from topologies.switchover import switchover
 
@@ -78,6 +79,23 @@ def test_a_host_gets_its_primary_back_after_a_restart_and_later_after_a_flap(sta
     assert "2 of 3 primaries" in exposure(access)
     assert "host a has flapped" in spreader_logs(stack, "b")
     stack.script("hosts", "spread").ok()
+
+
+def test_the_crontab_line_starts_a_container_whose_start_has_failed_and_no_other(stack, machines):
+    for name in ("holder", "failed", "stopped"):
+        port = [] if name == "stopped" else ["--publish", "9000:9000"]
+        machines.docker(
+            "a", "create", "--name", name, *port, f"--label=redis-topologies.stack={stack.name}-x", CLIENT_IMAGE, "sleep", "600"
+        )
+        machines.docker("a", "start", name)
+        machines.docker("a", "kill", name)
+    machines.docker("a", "start", "holder")
+    with pytest.raises(subprocess.CalledProcessError):
+        machines.docker("a", "start", "failed")
+    machines.docker("a", "rm", "--force", "holder")
+    machines.tell("cron", "1")
+    assert {"failed", "stopped"}.intersection(machines.names("a", "container")) == {"failed"}
+    machines.docker("a", "rm", "--force", "failed", "stopped")
 
 
 def test_nothing_is_forgotten_by_a_machine_that_is_cut_off(stack):

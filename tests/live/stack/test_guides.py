@@ -18,8 +18,10 @@ def test_the_output_is_as_shown(stack, guide):
     examples = [example for example in examples_in(ROOT / "docs" / "guide" / guide) if example.shown]
     assert examples
     for example in examples:
-        commands = (shlex.split(line.replace("--stack cluster", f"--stack {stack.name}"), comments=True) for line in example.commands)
+        commands = (
+            shlex.split(line.replace("--stack cluster", f"--stack {stack.name}"), comments=True) for line in example.commands
+        )
         printed = "".join(run(command, stack.env).ok().text for command in commands).replace(stack.name, "cluster")
-        print(printed) #DBG
+        print(printed)  # DBG
         missing_lines(example.shown, printed) == [], printed
     assert lost(stack.access(), ledger) == []
