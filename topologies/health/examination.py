@@ -16,6 +16,7 @@ from topologies.health.lost_shards import with_lost_shards
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import PlainProblem, Problem
 from topologies.health.problems import find_problems
+from topologies.health.replication_problems import with_takeover_first
 from topologies.health.sync_loops import with_sync_loops
 from topologies.health.verdict import StackVerdict, verdict
 from topologies.servers.node_connections import Fleet
@@ -29,6 +30,7 @@ def examine(fleet: Fleet, access: Access, observation: Observation) -> StackVerd
     """Judge a stack, including drift. Containers that cannot be inspected cause only a warning."""
     judged = _with_drift(fleet, access, observation)
     if judged.problems:
+        judged = replace(judged, problems=with_takeover_first(judged.problems, observation))
         return with_lost_shards(judged, observation, access.inventory)
     exposed = tuple(host_loss_problems(observation, access.inventory))  # primaries are spread only while all nodes work
     texts = tuple(problem.text for problem in exposed)

@@ -1,6 +1,6 @@
 """Finds problems of a primary, its replicas and its sentinels, outside a cluster. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from topologies.health.observation import NodeState, Observation, SentinelView
 from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
@@ -54,6 +54,15 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
         return PlainProblem("no_primary", blank, text, StackState.DOWN)
     remedy = SWITCHOVER if silent and _needs_takeover(inventory) else UP
     return PlainProblem("no_primary", (), "there is no primary", StackState.DOWN, remedy)
+
+
+def with_takeover_first(problems: Sequence[Problem], observation: Observation) -> tuple[Problem, ...]:
+    """Take `up` out of all advice while it would only refuse: every copy is there, and a person must choose the primary."""
+    is_blocked = any(problem.remedy == SWITCHOVER for problem in problems) and all(node.reachable for node in observation.nodes)
+    return tuple(
+        PlainProblem(one.kind, one.nodes, one.text, one.state, SWITCHOVER) if is_blocked and one.remedy == UP else one
+        for one in problems
+    )
 
 
 def _needs_takeover(inventory: Inventory) -> bool:
