@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from topologies.health.observation import Observation
 from topologies.health.problem_types import PlainProblem
 from topologies.health.shards import live_shards
-from topologies.spec.majority_after_loss import survives_loss
+from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
 
 RETURN = "start that host again: its nodes join by themselves; redis-topologies hosts check --stack {stack}"
@@ -46,6 +46,8 @@ def majority_warnings(observation: Observation, inventory: Inventory) -> Iterato
             remedy = (
                 "" if inventory.sentinels else f"; `redis-topologies hosts spread --stack {inventory.stack}` spreads them again"
             )
+            if not survives_any_host(len(voters), len(inventory.docker_hosts)):
+                remedy = "; only another host can change that"
             kind = "sentinels" if inventory.sentinels else "primaries"
             yield f"host {host} has {count} of {len(voters)} {kind}, so its loss would stop all failovers{remedy}"
             return

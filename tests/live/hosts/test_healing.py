@@ -9,8 +9,9 @@ import time
 import pytest
 
 from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, SPEC, stack_on
-from tests.live.harness import run
+from tests.live.harness import ROOT, run
 from tests.live.ledger import Load, fill, lost, wait_until_durable
+from tests.live.shown_output import examples_in, missing_lines
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.health.guarantees import host_loss_problems
@@ -72,6 +73,7 @@ def test_a_host_gets_its_primary_back_after_a_restart_and_later_after_a_flap(sta
     cut_power(stack, machines, access, "a")
     machines.tell("restart", "1")
     wait_until_safe(stack, access)
+    time.sleep(STEADY_SECONDS)  # the host serves for a moment, and its primary records how far its files reach
     cut_power(stack, machines, access, "a")
     machines.tell("restart", "1")
     stack.wait_healthy(access, HANG_SECONDS)
@@ -122,11 +124,11 @@ def test_the_nodes_of_a_host_that_stays_away_are_recreated_and_the_host_can_retu
         return "" if "for more than 30 s" in said[-1] else said[-1]
 
     wait_until("the end of the grace period", not_yet, HANG_SECONDS, 5)
-    assert any("its nodes are recreated after 30 s" in text for text in said)
+    (shown,) = (example.shown for example in examples_in(ROOT / "docs/guide/hosts.md") if "--if-due" in example.commands[0])
+    assert missing_lines(shown.replace("10 min", "30 s"), "\n".join(said)) == []
     assert set(stack.access().inventory.docker_hosts) == {"a", "b"}
-    stack.script("status").ok()
-
     machines.tell("restart", "3")
+    stack.script("status").ok().says("only another host can change that")
     stack.script("hosts", "forget", "--if-due").ok().says("nothing is due")
     (advice,) = (
         text for text in json.loads(stack.script("status", "--json").ok().output)["warnings"] if "host c is back" in text

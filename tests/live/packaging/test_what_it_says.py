@@ -77,7 +77,7 @@ def test_status_does_not_blame_clients_for_the_passwords_that_verify_tries(user,
     user.run(COMMAND, "rotate", "passwords", "--user", "app", "--grace", "0s")
 
     def blame():
-        return [hint for hint in json.loads(user.run(COMMAND, "status", "--json"))["hints"] if "refused" in hint]
+        return [hint for hint in json.loads(user.run(COMMAND, "status", "--json"))["hints"] if "try a wrong one" in hint]
 
     user.run(COMMAND, "verify", "--stack", stack)
     assert blame() == []

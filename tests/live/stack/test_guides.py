@@ -22,6 +22,5 @@ def test_the_output_is_as_shown(stack, guide):
             shlex.split(line.replace("--stack cluster", f"--stack {stack.name}"), comments=True) for line in example.commands
         )
         printed = "".join(run(command, stack.env).ok().text for command in commands).replace(stack.name, "cluster")
-        print(printed)  # DBG
-        missing_lines(example.shown, printed) == [], printed
+        assert missing_lines(example.shown, printed) == [], printed
     assert lost(stack.access(), ledger) == []

@@ -52,3 +52,9 @@ def test_a_stack_on_one_engine_and_one_without_shards_have_nothing_to_spread() -
     for stack in (inventory_of("cluster"), inventory_of("sentinel", tls="required", hosts=hosts(3))):
         states = formed(stack) if stack.cluster else {}
         assert uneven_primaries(observed(stack, states), stack) == ()
+
+
+def test_spreading_is_not_advised_where_too_few_hosts_are_left():
+    stack = inventory_of("cluster", tls="required", hosts={**hosts(3), "c": {**HOSTS["c"], "drained": True}})
+    (warning,) = majority_warnings(observed(stack, formed(stack)), stack)
+    assert "only another host" in warning and "hosts spread" not in warning
