@@ -12,7 +12,7 @@ from topologies.converge.converge import reach_shape, refuse_strangers
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.encryption import switch_encryption
 from topologies.converge.leaving_nodes import still_members, with_extra_nodes, without_entries
-from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop
+from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop, waits_for_roles
 from topologies.converge.temporary_replicas import Surge, add_temporary_replicas
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import CheckFailed, Unreachable
@@ -38,7 +38,7 @@ def await_turn(
     With `surge` every shard first gets a temporary replica in sync. A broken node is replaced without one, because the others may
     be waiting for its replacement. A node that `moves` starts on another host without data, and joins at the next gate. Nodes
     that are `leaving` are still part of the stack: they leave after the last replacement. Only those of an interrupted update may
-    have left already.
+    have left already. Nodes that are new or blank get their roles here, because the convergence comes only after the last gate.
 
     A node whose container does not run is replaced at once: the stack does without it already, and may be waiting for it.
     """
@@ -70,6 +70,8 @@ def await_turn(
         if moves or (inventory.topology == "cluster" and switch_encryption(access, fleet, report)):
             away = [name] if is_stopped and inventory.replicas else []  # without replicas, its volume has the only copy
             reach_shape(fleet, access, report, gone=gone, away=away)  # until all know each other's new ports
+        elif waits_for_roles(observation := look(fleet, inventory), inventory, [name, *(node.name for node in members)]):
+            reach_shape(fleet, access, report, gone=gone, away=[] if observation.of(name).reachable else [name])
         observation, problem = await_settled(fleet, containers, report, problem_of, taken=name)
         if problem is None and not inventory.replicas:
             observation = save_changes(fleet, inventory, observation, [name])
