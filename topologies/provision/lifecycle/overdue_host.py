@@ -42,11 +42,11 @@ def forget_if_due(stack: Stack, report: Report = print) -> int:
         )
     (host,) = away
     seconds = seconds_down(next(found for name, found in engines.items() if name != host), spec.hosts[host].address)
+    if seconds is not None and seconds < grace:
+        report(f"host {host} has been away for {words_of(seconds)}; its nodes are recreated after {words_of(grace)}")
+        return ExitCode.OK
     if seconds is None or any(_signs_of_life(observation, inventory, host)):
         report(f"host {host} does not answer this machine, but the other hosts have not lost it; nothing is due")
-        return ExitCode.OK
-    if seconds < grace:
-        report(f"host {host} has been away for {words_of(seconds)}; its nodes are recreated after {words_of(grace)}")
         return ExitCode.OK
     if obstacle := loss_of_forgetting(observation, inventory, host):
         raise CheckFailed(f"host {host} is overdue, but {obstacle}, so a person must decide. Nothing was changed; see {status}")
