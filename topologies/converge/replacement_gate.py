@@ -59,6 +59,9 @@ def await_turn(
 
     def problem_of(observation: Observation) -> str | None:
         refuse_strangers(observation)
+        if waits_for_roles(observation, inventory, [name, *(node.name for node in members)]):
+            away = [] if observation.of(name).reachable else [name]
+            _, observation = reach_shape(fleet, access, report, gone=gone, away=away)
         problem = unsafe_to_stop(without_entries(observation, gone), inventory, name, [node.name for node in members])
         if problem and problem not in reported:
             reported.add(problem)
@@ -70,8 +73,6 @@ def await_turn(
         if moves or (inventory.topology == "cluster" and switch_encryption(access, fleet, report)):
             away = [name] if is_stopped and inventory.replicas else []  # without replicas, its volume has the only copy
             reach_shape(fleet, access, report, gone=gone, away=away)  # until all know each other's new ports
-        elif waits_for_roles(observation := look(fleet, inventory), inventory, [name, *(node.name for node in members)]):
-            reach_shape(fleet, access, report, gone=gone, away=[] if observation.of(name).reachable else [name])
         observation, problem = await_settled(fleet, containers, report, problem_of, taken=name)
         if problem is None and not inventory.replicas:
             observation = save_changes(fleet, inventory, observation, [name])
