@@ -186,7 +186,8 @@ class Game:
         def has_effect() -> bool:
             return command.is_kept(Change(before, self._application.view(), ran.seconds, self._first_keys))
 
-        if not is_disturbed and not comes_true(has_effect, EFFECT_SECONDS, 1):
+        is_in_view = self._sites.live.name in shlex.split(lines[-1])  # a promotion may have come before its second run
+        if is_in_view and not is_disturbed and not comes_true(has_effect, EFFECT_SECONDS, 1):
             self._log(f"no effect: {replace(self._application.view(), keys=frozenset())}")
             self.history[-1] = replace(ran, broken_promise=command.promise)
         return []
