@@ -52,7 +52,9 @@ NAME_SECONDS = 0.4
 A MEET carries no hostname, but it resets the link, and the first ping on the new link does. A MEET in every round would keep the
 link down.
 """
-SETTLE = "settle"
+SETTLE, EPOCHS = "settle", "epochs"
+EPOCH_SECONDS = 3.0
+"""Time for gossip to spread a change of role, before an epoch is blamed."""
 
 
 def planned_slots(shard: int, shards: int) -> tuple[int, int]:
@@ -130,7 +132,10 @@ def decide_cluster(observation: Observation, inventory: Inventory, overdue: Over
         return decision(waits=[*waits, *leaving])
     forgotten, former_waits = _forget_former_nodes(members, overdue)
     waits += former_waits
+    outranked = _outranked(members)
+    waits += [Wait(EPOCHS, f"all nodes to see the replicas of {name}", EPOCH_SECONDS) for name in outranked]
     actions = (
+        *(_raise_epoch(name) for name in outranked if EPOCHS in overdue),
         *_node_timeouts(members, overdue),
         *forgotten,
         *_allow_copies(members),
@@ -154,8 +159,9 @@ def _silence(state: NodeState) -> str:
 def _assign(members: _Members) -> Iterator[Action]:
     """Give slots and epochs to nodes that know no other node yet; nothing once all have them."""
     shards = len(members.inventory.shards)
-    for epoch, (name, entry) in enumerate(members.entries.items(), start=1):
-        view = members.views[name]
+    replicas_first = sorted(members.entries, key=lambda name: members.entries[name].member == 1)  # see `_outranked`
+    for name, entry in members.entries.items():
+        view, epoch = members.views[name], replicas_first.index(name) + 1
         planned = planned_slots(entry.shard, shards)
         if view.slots and (entry.member != 1 or view.slots != (planned,)):
             raise CheckFailed(
@@ -311,6 +317,29 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
             for name in listing:
                 actions.append(Action(name, (("CLUSTER", "FORGET", node_id),), text if name == listing[0] else None))
     return actions, waits
+
+
+def _outranked(members: _Members) -> list[str]:
+    """Primaries whose replica somebody still takes for an empty primary with a higher epoch.
+
+    A replica announces the epoch of its primary. Valkey can take that for a stale message, and then ignores the replica for good.
+    """
+    if members.silent:
+        return []
+    by_id = {view.my_id: name for name, view in members.views.items() if view.me.is_primary}
+    found = (
+        primary
+        for replica in members.views.values()
+        if (primary := by_id.get(replica.me.primary_id or ""))
+        for view in members.views.values()
+        if (line := view.knows(replica.my_id)) and line.is_primary and not line.slots
+        if line.config_epoch > members.views[primary].me.config_epoch
+    )
+    return list(dict.fromkeys(found))
+
+
+def _raise_epoch(name: str) -> Action:
+    return Action(name, (("CLUSTER", "BUMPEPOCH"),), f"{name} takes a higher epoch than its replicas had", EPOCH_SECONDS)
 
 
 def _allow_copies(members: _Members) -> Iterator[Action]:

@@ -434,3 +434,12 @@ def test_a_lone_node_whose_slots_are_served_already_is_never_met() -> None:
     stray = replace(stray, info=server(keys=7))
     with pytest.raises(NotOurs, match="node-3-2"):
         step(formed(CLUSTER) | {"node-3-2": stray})
+
+
+def test_a_primary_outranks_the_epoch_under_which_somebody_still_knows_its_replica():
+    stack = inventory_of("cluster")
+    states = formed(stack)
+    stuck = {"flags": frozenset({"master"}), "primary_id": None, "config_epoch": 5}
+    seen = observed(stack, states | {"node-3-2": with_line(states["node-3-2"], identifier("node-1-2"), **stuck)})
+    assert words(decide_cluster(seen, stack), "BUMPEPOCH") == {}
+    assert list(words(decide_cluster(seen, stack, frozenset({"epochs"})), "BUMPEPOCH")) == ["node-1-1"]

@@ -1,0 +1,31 @@
+"""Valkey ignores a replica for good if it has seen that node as an empty primary with a higher epoch. Convergence ends that."""
+
+from pathlib import Path
+
+import pytest
+
+from tests.live.harness import engine
+from tests.live.sandboxes import running_stack
+from topologies.converge.converge import converge
+from topologies.health.observation import observe
+
+pytestmark = pytest.mark.release
+
+
+def test_the_primary_takes_a_higher_epoch(tmp_path):
+    with running_stack("ignored", {"topology": "cluster", "engine": {"name": "valkey", "version": "9.1"}}, tmp_path) as stack:
+        access = stack.access()
+        seen = observe(access)
+        replica, highest = seen.of("node-1-2").cluster.my_id, seen.of("node-3-2").cluster.current_epoch
+        observer = stack.container("node-3-2")
+        observer.stop()
+        file = Path(engine().api.inspect_volume(access.inventory.node("node-3-2").volume)["Mountpoint"], "nodes.conf")
+        lines = [line.split(" ") for line in file.read_text().splitlines()]
+        for words in (words for words in lines if words[0] == replica):
+            words[2:4], words[6] = ["master", "-"], str(highest)  # as if it had learned the replica's shard before its role
+        file.write_text("".join(" ".join(words) + "\n" for words in lines))
+        observer.start()
+
+        assert "node-1-1 takes a higher epoch than its replicas had" in converge(access).changes
+        assert b"Ignore stale message" in observer.logs()
+        assert not observe(access).of("node-3-2").cluster.knows(replica).is_primary
