@@ -100,7 +100,11 @@ def decide(
     if target is not None and target == old:
         raise UsageError(f"{target.name} is the primary of shard {shard} already")
     if old is None and not takeover:
-        raise CheckFailed(f"shard {shard} has no primary that answers; to promote a replica all the same, add --accept-loss")
+        which = f" --to {target.name}" if target else f" --shard {shard}" if inventory.cluster else ""
+        raise CheckFailed(
+            f"shard {shard} has no primary that answers; to promote a replica all the same, and lose the writes that it lacks: "
+            f"`redis-topologies switchover --stack {inventory.stack}{which} --accept-loss`"
+        )
     candidates = [node for node in members if node != old and _fit(observation.of(node.name), old, takeover)]
     if target is not None:
         if target not in candidates:

@@ -53,7 +53,9 @@ def test_a_replica_without_link_is_refused_unless_it_is_a_takeover() -> None:
 
 def test_a_shard_without_primary_needs_a_takeover() -> None:
     look = seen("replication", silent("node-1"), replica("node-2", FIRST, up=False), silent("node-3"))
-    with pytest.raises(CheckFailed, match="has no primary that answers; to promote a replica all the same, add --accept-loss"):
+    with pytest.raises(
+        CheckFailed, match=r"has no primary that answers;.*`redis-topologies switchover --stack shop.* --accept-loss`"
+    ):
         decide(inventory_of("replication"), look, None, None, False)
     switch = decide(inventory_of("replication"), look, None, None, True)
     assert (switch.old, switch.to.name) == (None, "node-2")

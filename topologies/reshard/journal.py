@@ -284,9 +284,8 @@ class Journal:
                 return reply
             code, _, rest = str(reply).partition(" ")
             if any(words in str(reply) for words in NOT_SERVED):
-                raise Unreachable(
-                    f"the slot of the journal ({KEY}) is not served: {reply}; `redis-topologies repair --dry-run` says why"
-                )
+                repair = f"redis-topologies repair --stack {self._inventory.stack} --dry-run"
+                raise Unreachable(f"the slot of the journal ({KEY}) is not served: {reply}; `{repair}` says why")
             if code not in ("MOVED", "ASK"):
                 raise reply
             address, _, port = rest.split()[1].rpartition(":")

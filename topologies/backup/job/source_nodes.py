@@ -93,7 +93,8 @@ def choose_sources(
         return (_standby_source(known, inventory, max_lag_seconds),)
     elif len(primaries) != 1:
         names = ", ".join(node.name for node in primaries) or "none"
-        raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names}); see redis-topologies status")
+        status = f"redis-topologies status --stack {inventory.stack}"
+        raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names}); see `{status}`")
     ordered = sorted(primaries, key=lambda node: (node.shard, node.member))
     return tuple(_source(number, node, known, inventory, prefer, max_lag_seconds) for number, node in enumerate(ordered, start=1))
 
