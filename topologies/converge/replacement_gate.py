@@ -8,21 +8,27 @@ as they are (docs/decisions/rolling-replacement.md).
 from collections.abc import Sequence
 
 from topologies.converge.actions import Addresses
-from topologies.converge.converge import reach_shape, refuse_strangers
+from topologies.converge.converge import decide, reach_shape, refuse_strangers
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.encryption import switch_encryption
 from topologies.converge.leaving_nodes import still_members, with_extra_nodes, without_entries
-from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop, waits_for_roles
+from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop
 from topologies.converge.temporary_replicas import Surge, add_temporary_replicas
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import Observation, look
+from topologies.health.problem_types import StackState
+from topologies.health.problems import shape_problems
 from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.consent import consent_command
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.waiting import Wait
+
+SETTLE_SECONDS = 5.0
+"""A node that was just replaced rejoins by itself within this time."""
 
 
 def await_turn(
@@ -56,10 +62,11 @@ def await_turn(
         access = _with_temporary(access, name, surge, report, gone)
     inventory = access.inventory
     reported: set[str] = set()
+    settling = Wait("the nodes to settle by themselves", SETTLE_SECONDS)
 
     def problem_of(observation: Observation) -> str | None:
         refuse_strangers(observation)
-        if waits_for_roles(observation, inventory, [name, *(node.name for node in members)]):
+        if not settling.left and needs_convergence(observation, inventory, name, gone):
             away = [] if observation.of(name).reachable else [name]
             _, observation = reach_shape(fleet, access, report, gone=gone, away=away)
         problem = unsafe_to_stop(without_entries(observation, gone), inventory, name, [node.name for node in members])
@@ -89,6 +96,17 @@ def await_turn(
         f"`redis-topologies status --stack {inventory.stack}` shows what helps. Fix that, or set back what you changed; then "
         f"`redis-topologies up --stack {inventory.stack}` continues from here"
     )
+
+
+def needs_convergence(observation: Observation, inventory: Inventory, name: str, gone: Addresses = frozenset()) -> bool:
+    """Whether the stack has a problem that no waiting would cure, but the convergence would, such as a blank node. Pure.
+
+    A stack that does not serve all its data, or in which a node besides `name` is silent, is left to the end of the update.
+    """
+    states = {problem.state for problem in shape_problems(observation, inventory)}
+    if states != {StackState.DEGRADED} or any(not node.reachable for node in observation.nodes if node.name != name):
+        return False
+    return bool(decide(observation, inventory, gone=gone).actions)
 
 
 def _is_running(containers: Containers, name: str) -> bool:

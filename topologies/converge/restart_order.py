@@ -44,19 +44,6 @@ def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, le
     return None if name in unhealthy else problems[0].text
 
 
-def waits_for_roles(observation: Observation, inventory: Inventory, ignored: Collection[str]) -> bool:
-    """Whether a stack that serves all its data has a new or blank node, which no amount of waiting would give a role."""
-    problems = shape_problems(observation, inventory)
-    is_serving = bool(problems) and all(problem.state is StackState.DEGRADED for problem in problems)
-    return is_serving and any(_lacks_role(node) for node in observation.nodes if node.name not in ignored)
-
-
-def _lacks_role(node: NodeState) -> bool:
-    if node.sentinel:
-        return node.sentinel.watched is None
-    return node.cluster.me.is_primary and not (node.cluster.slots or node.cluster.others) if node.cluster else node.is_unplaced
-
-
 def data_loss(observation: Observation, inventory: Inventory, name: str) -> str | None:
     """Why the data of `name` would be gone when it stops: neither a file nor a replica has it. None when it would not.
 

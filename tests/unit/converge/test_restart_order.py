@@ -6,8 +6,6 @@ import pytest
 
 from tests.unit.observations import (
     PERSISTENCE,
-    blank,
-    blank_member,
     formed,
     identifier,
     inventory_of,
@@ -24,7 +22,6 @@ from topologies.converge.restart_order import (
     newer_replicas,
     next_to_stop,
     unsafe_to_stop,
-    waits_for_roles,
 )
 from topologies.health.observation import NodeState
 from topologies.health.problems import shape_problems
@@ -191,19 +188,3 @@ def test_a_replica_whose_primary_is_away_may_have_the_only_copy() -> None:
 
     assert "node-2 writes none of its 5 keys" in (lost(link_up=False) or "")
     assert lost(link_up=True) is None
-
-
-def test_a_gate_gives_roles_to_new_and_blank_nodes_instead_of_waiting_for_them():
-    new_sentinel = {"sentinel-3": sentinel(SENTINEL, "sentinel-3", None)}
-    assert waits_for_roles(observed(SENTINEL, watched(SENTINEL) | new_sentinel), SENTINEL, ["node-2"])
-    assert waits_for_roles(observed(REPLICATION, replicated(REPLICATION) | {"node-3": blank("node-3")}), REPLICATION, ["node-2"])
-    newcomer = {"node-1-2": blank_member(CLUSTER, "node-1-2", "f" * 40)}
-    assert waits_for_roles(observed(CLUSTER, formed(CLUSTER) | newcomer), CLUSTER, ["node-2-2"])
-
-
-def test_a_gate_leaves_a_stack_without_a_primary_and_a_node_that_leaves_to_the_convergence():
-    assert not waits_for_roles(
-        observed(REPLICATION, {node.name: blank(node.name) for node in REPLICATION.nodes}), REPLICATION, []
-    )
-    with_blank = observed(REPLICATION, replicated(REPLICATION) | {"node-3": blank("node-3")})
-    assert not waits_for_roles(with_blank, REPLICATION, ["node-2", "node-3"])
