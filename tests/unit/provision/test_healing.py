@@ -32,9 +32,9 @@ STATE = parse_state({"deployment": {"resources": RESOURCES}})
 class Engine:
     """A Docker engine with the objects of STATE; `done` lists what was changed."""
 
-    def __init__(self, status="running", network="net", endpoint="net", owner="us", name="node", carrier=True):
+    def __init__(self, status="running", network="net", endpoint="net", owner="us", name="node", carrier=True, data=True):
         self.api, self.done = self, []
-        self._network, self._owner, self._carrier = network, owner, carrier
+        self._network, self._owner, self._carrier, self._data = network, owner, carrier, data
         attached = {"net": {"NetworkID": endpoint, "IPAMConfig": {"IPv4Address": ADDRESS}}} if endpoint else {}
         self._node = {
             "Id": "node",
@@ -49,6 +49,9 @@ class Engine:
 
     def networks(self):
         return [{"Id": self._network}] if self._network else []
+
+    def volumes(self):
+        return {"Volumes": [{"Name": "data"}] if self._data else None}
 
     def inspect_container(self, container):
         return self._node if container == "node" else {"Name": f"/{container}", "State": {"Running": False}}
@@ -90,7 +93,12 @@ def test_containers_are_revived_in_place_and_those_of_the_users_program_are_left
 
 
 @pytest.mark.parametrize(
-    ("found", "refreshed"), [({"network": None, "status": "exited"}, ["net", "data"]), ({"carrier": False}, ["data", "carrier"])]
+    ("found", "refreshed"),
+    [
+        ({"network": None, "status": "exited"}, ["net", "data"]),
+        ({"carrier": False}, ["data", "carrier"]),
+        ({"data": False}, ["data"]),
+    ],
 )
 def test_pulumi_reads_what_may_be_gone_and_never_a_container_that_exists(heal, found, refreshed):
     seen = heal(Engine(**found))

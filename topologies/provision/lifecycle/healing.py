@@ -30,10 +30,11 @@ def heal(home: PulumiStack, state: StackState, engines: Engines, report: Report)
     for problem in _revive_all(state.objects, engines, report):
         report(problem)
     present = _present_ids(engines)
-    gone = [one for one in state.objects if one.kind in ("container", "network") and one.id not in present]
+    gone = [one for one in state.objects if one.kind != "image" and one.id not in present]
     if gone:
         report(f"gone, and created again by Pulumi: {', '.join(f'{one.kind} {one.name}' for one in gone)}")
-        refresh(home, [option for one in state.objects if one.id not in present for option in ("--target", one.urn)])
+        unsure = [one for one in state.objects if one.id not in present or one.kind == "volume"]
+        refresh(home, [option for one in unsure for option in ("--target", one.urn)])
 
 
 def finish_healing(state: StackState, engines: Engines, report: Report, stacks: Callable[[], Iterable[Access]]) -> None:
@@ -49,7 +50,9 @@ def finish_healing(state: StackState, engines: Engines, report: Report, stacks: 
 
 
 def _present_ids(engines: Engines) -> set[str]:
-    return {entry["Id"] for engine in engines for entry in (*engine.api.containers(all=True), *engine.api.networks())}
+    """A volume's id is its name. Docker would create a missing one for its container, but without our labels."""
+    volumes = {entry["Name"] for engine in engines for entry in engine.api.volumes()["Volumes"] or ()}
+    return volumes | {entry["Id"] for engine in engines for entry in (*engine.api.containers(all=True), *engine.api.networks())}
 
 
 def _revive_all(objects: Sequence[DeployedObject], engines: Engines, report: Report) -> Iterator[str]:
