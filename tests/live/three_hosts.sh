@@ -11,6 +11,9 @@ set -euo pipefail
 ENVIRONMENT=${THREE_HOSTS:-0}
 NET=10.99.$ENVIRONMENT BRIDGE=rt$ENVIRONMENT-hosts
 NUMBERS=$(seq "${HOSTS_COUNT:-3}")
+# A machine that lost its power needs this long to boot. A swarm gives a host up after 15 to 17 s, and one that is back at that very
+# moment can stay down for it (docs/limits.md).
+BOOT_SECONDS=20
 address() { echo "$NET.1$1"; }
 on() { DOCKER_CERT_PATH="$1/certs" docker --tlsverify -H "tcp://$(address "$2"):2376" "${@:3}"; }
 
@@ -75,6 +78,7 @@ up() {
 # Simulate a power cut: take the host's link down and kill its processes, which are found by their folder.
 lose() {
     ip link set "rt$ENVIRONMENT-vh$1" down
+    echo $(($(date +%s) + BOOT_SECONDS)) >"$2/h$1/booted"
     local pid
     pid="$(cat "$2/h$1/pid")"
     for shim in $(pgrep -f -- "$2/h$1/exec" || true); do pkill -KILL -P "$shim" || true; done
@@ -94,6 +98,7 @@ shut_down() {
 # A host that was lost gets a new namespace. In the old one, the interfaces of its killed containers live on until their
 # connections time out, and answer for the addresses of the new ones.
 restart() {
+    while [ -f "$2/h$1/booted" ] && [ "$(date +%s)" -lt "$(cat "$2/h$1/booted")" ]; do sleep 0.2; done
     if [ -z "$(ip link show "rt$ENVIRONMENT-vh$1" up)" ]; then
         ip link del "rt$ENVIRONMENT-vh$1"
         ip netns del "rt$ENVIRONMENT-h$1"

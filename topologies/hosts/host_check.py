@@ -17,6 +17,7 @@ from topologies.hosts import network_probe, owned_objects
 from topologies.hosts.container import ROOT, ContainerDescription, run_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
+from topologies.hosts.swarm import DOWN
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.spec.fields.stack import HostSpec
 
@@ -32,7 +33,7 @@ class HostFacts:
 
     `problem` is why its engine is unreachable. `swarm` is the id of the swarm that it manages, `member` its node id there.
     `clock_seconds` is how far its clock is ahead of this machine's. `has_address`: it has the address given in the spec.
-    `blocked` lists the failed network probes by destination host.
+    `counts_as_down`: its swarm takes it for down. `blocked` lists the failed network probes by destination host.
     """
 
     name: str
@@ -42,6 +43,7 @@ class HostFacts:
     swarm: str = ""
     swarm_state: str = "inactive"
     lacks_leader: bool = False
+    counts_as_down: bool = False
     memory_bytes: int = 0
     clock_seconds: float = 0.0
     has_image: bool = False
@@ -67,15 +69,18 @@ def _read(name: str, host: HostSpec, image: str) -> HostFacts:
         client: Any = docker_client(host.docker)
         asked = time.time()
         info = client.info()
+        clock_seconds = seconds_ahead(datetime.fromisoformat(info["SystemTime"]).timestamp(), asked, time.time())
+        member, swarm = str((info.get("Swarm") or {}).get("NodeID") or ""), managed_swarm(info)
         return HostFacts(
             name,
-            member=str((info.get("Swarm") or {}).get("NodeID") or ""),
+            member=member,
             version=str(info["ServerVersion"]),
-            swarm=managed_swarm(info),
+            swarm=swarm,
             swarm_state=str((info.get("Swarm") or {}).get("LocalNodeState") or "inactive"),
             lacks_leader=lacks_leader(info),
+            counts_as_down=bool(swarm) and client.api.inspect_node(member)["Status"]["State"] == DOWN,
             memory_bytes=int(info["MemTotal"]),
-            clock_seconds=seconds_ahead(datetime.fromisoformat(info["SystemTime"]).timestamp(), asked, time.time()),
+            clock_seconds=clock_seconds,
             has_image=bool(client.api.images(image)),
         )
     except (Unreachable, DockerException, OSError) as error:
@@ -148,6 +153,9 @@ def _own_problems(facts: HostFacts, plan: Plan) -> Iterator[HostProblem]:
     name, version = facts.name, tuple(int(part) for part in facts.version.split(".")[:2] if part.isdigit())
     if version < OLDEST_ENGINE:
         yield HostProblem(name, f"its Docker engine is {facts.version}", "install 20.10 or newer")
+    if facts.counts_as_down:
+        text = "its Docker engine answers, but the swarm takes it for down, so its containers cannot start"
+        yield HostProblem(name, text, "if that lasts for a minute, run `systemctl restart docker` there")
     if abs(facts.clock_seconds) > CLOCK_SECONDS:
         yield HostProblem(name, f"its clock differs by {facts.clock_seconds:+.0f} s from this machine's", "start NTP on both")
     needed = plan.on_host(name).memory_total_bytes

@@ -35,6 +35,10 @@ def test_hosts_that_are_ready_have_no_problem() -> None:
         ({"memory_bytes": 1024**3}, "a: its nodes may use 1.6 GiB, but it has 1.0 GiB"),
         ({"blocked": {"b": ("TCP 7946", "UDP 4789", LARGE)}}, "a: it cannot reach b at TCP 7946, UDP 4789"),
         ({"blocked": {"b": (LARGE,)}}, "a: packets of 1,500 bytes to b get lost, so large values will"),
+        (
+            {"counts_as_down": True},
+            "a: its Docker engine answers, but the swarm takes it for down, so its containers cannot start",
+        ),
         ({"has_address": False}, "a: 10.0.0.1 is not an address of this machine"),
         ({"member": "member b"}, "b: it is the same machine as a"),
         ({"swarm": "", "lacks_leader": True}, f": {NO_LEADER}"),
