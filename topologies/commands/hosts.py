@@ -101,7 +101,7 @@ def resume(context: typer.Context, host: HostArgument, stack: NameOption = None)
 @app.command()
 def forget(
     context: typer.Context,
-    host: Annotated[str | None, typer.Argument(metavar="[HOST]", help="Its name in the spec.", show_default=False)] = None,
+    host: Annotated[str | None, typer.Argument(metavar="HOST", help="Its name in the spec.", show_default=False)] = None,
     stack: NameOption = None,
     if_due: Annotated[
         bool, typer.Option("--if-due", help="Forget the host that has been away for longer than the spec allows. For cron.")

@@ -109,7 +109,7 @@ class Stack(ABC):
 
     def _may_have_spreaders(self) -> bool:
         """A quick look that decrypts nothing."""
-        return any(SPREADER in resource["urn"] for resource in resources_in(self.home.export()))
+        return any(SPREADER in resource.get("urn", "") for resource in resources_in(self.home.export()))
 
     def access(self) -> "DeployedAccess":
         """Its inventory and credentials. Raises Unreachable when it is not up."""

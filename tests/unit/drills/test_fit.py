@@ -17,7 +17,7 @@ NEEDS = {
     "needs an archive": ("point-in-time",),
     "set rpo_seconds and rto_seconds": ("lose-everything", "lose-one-shard", "corrupt-backup"),
     "needs a standby": ("lose-site",),
-    "needs several Docker hosts": PLACES["hosts"].drills,
+    "needs several Docker hosts": (*PLACES["hosts"].drills, *PLACES["restarts"].drills),
 }
 """Why drills are refused on the default stack of a topology that they are for."""
 

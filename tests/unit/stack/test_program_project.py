@@ -113,7 +113,7 @@ def test_the_state_is_read_once_and_again_under_a_lock(program: Path) -> None:
     assert (stack.outputs()["component"], stack.resource_prefix) == ("cache", "cache-")
     with stack.locks.hold(RESTORE):
         stack.outputs()
-    assert (program / "calls").read_text().count("stack export") == 2
+    assert (program / "calls").read_text().count("stack export --show-secrets") == 2
 
 
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
