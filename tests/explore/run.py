@@ -58,7 +58,7 @@ def release_of(commit: str | None) -> Iterator[Release]:
         raise UsageError(f"--release: this clone has no commit {commit}") from None
     with tempfile.TemporaryDirectory(prefix="release-") as folder:
         git("archive", f"--output={folder}/package.tar", name, "topologies")
-        shutil.unpack_archive(f"{folder}/package.tar", folder, filter="data")
+        subprocess.run(["tar", "--extract", "--file=package.tar"], cwd=folder, check=True)
         yield Release(name, Path(folder))
 
 

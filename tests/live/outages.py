@@ -12,6 +12,7 @@ from tests.waiting import wait_until
 from topologies.health.observation import observe
 from topologies.health.stored_copies import list_kept_files
 from topologies.hosts.node_containers import Containers
+from topologies.hosts.unpack import unpack_files
 from topologies.servers.node_connections import Fleet, Refused
 
 SETTLE_SECONDS = 90
@@ -114,7 +115,7 @@ class Outages:
         for kept in json.loads(self.stack.script("status", "--json").output)["kept_files"]:
             chunks, _ = self.stack.container(kept["node"]).get_archive(kept["path"])
             with tarfile.open(fileobj=io.BytesIO(b"".join(chunks))) as archive:
-                archive.extractall(target / kept["node"], filter="data")
+                unpack_files(archive, target / kept["node"])
             folders.append(target / kept["node"] / Path(kept["path"]).name)
         return folders
 

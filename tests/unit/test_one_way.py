@@ -18,6 +18,7 @@ RULES = {
             "provision/resources/config_volume.py",  # the carrier never starts
         },
     ),
+    "unpack archives with hosts/unpack.py": (r"\.extract(all)?\(|unpack_archive\(", set()),
     "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"progress.py"}),
 }
 

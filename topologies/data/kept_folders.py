@@ -20,6 +20,7 @@ from topologies.health.stored_copies import KeptFiles
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.revival import OWNER_LABEL
 from topologies.hosts.stack_engines import StackEngines
+from topologies.hosts.unpack import unpack_files
 from topologies.stack.inventory import Access, Inventory, database_count
 
 REPLICA_SECONDS = 20
@@ -89,7 +90,7 @@ def _downloaded(owner: Inventory, kept: KeptFiles) -> Iterator[Path]:
                 packed.writelines(chunks)
                 packed.seek(0)
                 with tarfile.open(fileobj=packed) as archive:
-                    archive.extractall(temporary, filter="data")
+                    unpack_files(archive, Path(temporary))
         except (APIError, OSError, tarfile.TarError) as error:
             raise Unreachable(
                 f"the kept files {kept.name} cannot be copied to {tempfile.gettempdir()}, which TMPDIR chooses: {error}"
