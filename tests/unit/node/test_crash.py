@@ -108,8 +108,9 @@ def lead(shell, **changes) -> str:
 
 def test_votes_come_before_the_promotion_and_that_before_its_announcement(shell):
     sent = lead(shell, s2_look=sentinel("* 0", configured=4))
-    steps = ["led", "me 1 5 its-own", "a MULTI REPLICAOF NO ONE", "peer,2,its-id,5,main,a,1,5", "b MULTI REPLICAOF a 1"]
-    assert sorted(steps, key=sent.index) == steps
+    for last in ("peer,2,its-id,5,main,a,1,5", "b MULTI REPLICAOF a 1"):  # these two are sent at the same time
+        steps = ["led", "me 1 5 its-own", "a MULTI REPLICAOF NO ONE", last]
+        assert sorted(steps, key=sent.index) == steps
 
 
 @pytest.mark.parametrize(
