@@ -82,6 +82,7 @@ def remove_host(others: Mapping[str, HostSpec], lost: HostSpec) -> None:
     if not clients:
         raise Unreachable(f"none of {', '.join(others)} answers")
     try:
+        await_leader(clients[:1])
         if (member := _await_lost(clients[0], lost.address)) is not None:
             _remove(clients[0], member)
         elif not lost.drained:
@@ -102,6 +103,7 @@ def seconds_down(client: Any, address: str) -> float | None:
     A new leader starts to count again. A host that the swarm has forgotten counts as down for ever. Raises Unreachable.
     """
     try:
+        await_leader([client])  # the lost host may have been the leader
         member = {_address(one): one for one in client.api.nodes()}.get(address)
         now = datetime.fromisoformat(client.info()["SystemTime"])
     except APIError as error:

@@ -36,7 +36,10 @@ def forget(monkeypatch: pytest.MonkeyPatch, addresses: dict[str, str], host: Hos
     """Forget `host`, which is down, in a swarm with members at these addresses; returns who was removed. `b` is silent, too."""
     members = [{"ID": name, **member(address, "down" if name == "c" else "ready")} for name, address in addresses.items()]
     removed: list[str] = []
-    client: Any = SimpleNamespace(info=lambda: {"Swarm": {"NodeID": "a"}}, api=SimpleNamespace(nodes=lambda: members))
+    client: Any = SimpleNamespace(
+        info=lambda: {"Swarm": {"NodeID": "a", "ControlAvailable": True, "Cluster": {"ID": "swarm"}}},
+        api=SimpleNamespace(nodes=lambda: members),
+    )
     monkeypatch.setattr(swarm, "clients_or_errors", lambda _: {"a": client, "b": Unreachable("timed out")})
     monkeypatch.setattr(swarm, "_remove", lambda _client, one: removed.append(one["ID"]))
     remove_host({name: HOSTS[name] for name in "ab"}, host)

@@ -73,11 +73,15 @@ def test_a_schedule_without_a_grace_period_does_not_fail_silently(forgotten):
 
 
 @pytest.mark.parametrize(("address", "state", "expected"), [("1", "down", 90.5), ("1", "ready", None), ("2", "ready", math.inf)])
-def test_the_swarm_tells_the_time_by_its_own_clock(address, state, expected):
+def test_the_swarm_tells_the_time_by_its_own_clock_once_it_has_a_leader(address, state, expected):
     member = {"UpdatedAt": "2026-01-01T10:00:00.000000001Z", "Status": {"State": state, "Addr": "1"}}
-    client = SimpleNamespace(
-        api=SimpleNamespace(nodes=lambda: [member]), info=lambda: {"SystemTime": "2026-01-01T12:01:30.5+02:00"}
-    )
+    electing = [{"ControlAvailable": True}]
+
+    def info():
+        swarm = electing.pop() if electing else {"ControlAvailable": True, "Cluster": {"ID": "swarm"}}
+        return {"SystemTime": "2026-01-01T12:01:30.5+02:00", "Swarm": swarm}
+
+    client = SimpleNamespace(api=SimpleNamespace(nodes=lambda: [] if electing else [member]), info=info)
     assert seconds_down(client, address) == expected
 
 
