@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
 from redis.crc import key_slot
@@ -12,7 +12,7 @@ from tests.live.ledger import fill, wait_until_durable
 from tests.live.movers import assert_whole, look, stored
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.errors import ExitCode, ToolkitError
+from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.health.observation import observe
 from topologies.health.problems import shape_problems
 from topologies.reshard import key_mover
@@ -59,11 +59,12 @@ def ask(access, name, *command):
 
 
 @contextmanager
-def parameter(access, names, name, value) -> Iterator[None]:
-    """Set a parameter of running nodes for a while."""
+def parameter(access, names, name, value, may_exit=False) -> Iterator[None]:
+    """Set a parameter of running nodes for a while. A target that exits at its first refusal may do so before it replies."""
     _, before = ask(access, names[0], "CONFIG", "GET", name)
     for node in names:
-        ask(access, node, "CONFIG", "SET", name, value)
+        with suppress(Unreachable) if may_exit else nullcontext():
+            ask(access, node, "CONFIG", "SET", name, value)
     try:
         yield
     finally:
@@ -106,7 +107,7 @@ def test_a_target_that_begins_to_refuse_writes_during_an_atomic_migration_loses_
         move = pool.submit(carry_out, access, proposal)
         wait_until("the import", lambda: "" if len(ask(access, target, *question)) > earlier else "none", 30, poll_seconds=0.01)
         assert ask(access, target, "DBSIZE") < held + proposal.total.keys, "the move was over before the refusal"
-        with parameter(access, [target], *refusal):
+        with parameter(access, [target], *refusal, may_exit=is_redis):
             error = move.exception()
     assert error is None or (isinstance(error, ToolkitError) and "reshard resume --stack" in str(error))
     stack.script("reshard", "resume").ok()
