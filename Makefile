@@ -7,6 +7,8 @@ MAKEFLAGS += --no-print-directory
 STACK ?= cluster
 # Values reach the commands through the environment, never as text of the recipe.
 export STACK NODE SPEC ENGINE DRILL WORKLOAD REPORT DATA HOURS SEED COUNT PART ARGS
+# Tests start the toolkit thousands of times. Without cached bytecode, each start would compile the whole package.
+unexport PYTHONDONTWRITEBYTECODE
 
 ENV := source ./env.sh
 SETUP := bash toolchain/setup.sh
