@@ -80,6 +80,10 @@ def merge(
                 reports.append(_as_data(kept) | {"error": str(error)})
                 lines.append(f"{kept.name} cannot be merged: {error}. To give it up, run `{_discard_command(inventory, [kept])}`")
                 continue
+            except CheckFailed as error:  # older folders must wait, or their values would win
+                done = "".join(f"{line}\n" for line in lines)
+                give_up = f"To give these files up instead, run `{_discard_command(inventory, [kept])}`"
+                raise CheckFailed(f"{done}{kept.name} is not merged: {error}. {give_up}") from None
             if not dry_run and findings.missing:
                 is_incomplete = True
             elif not dry_run:

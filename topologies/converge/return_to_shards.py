@@ -31,7 +31,8 @@ def return_to_shards(access: Access, report: Report = print) -> None:
                 return
             # An interrupted return leaves a shard without a replica.
             if problems := [one for one in shape_problems(observation, inventory) if one.kind != "no_replica"]:
-                raise CheckFailed(f"replicas are moved only while all nodes work: {problems[0].text}")
+                remedy = problems[0].remedy.format(stack=inventory.stack)
+                raise CheckFailed(f"replicas are moved only while all nodes work: {problems[0].text}; what helps: {remedy}")
             for node, primary in steps.items():
                 if primary is None:
                     switchover(access, to=node, report=report)

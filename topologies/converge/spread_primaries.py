@@ -25,7 +25,8 @@ def spread_primaries(access: Access, report: Report = print) -> int:
     while True:
         observation = observe(access)
         if problems := shape_problems(observation, inventory):
-            raise CheckFailed(f"primaries are spread only while all nodes work: {problems[0].text}")
+            remedy = problems[0].remedy.format(stack=inventory.stack)
+            raise CheckFailed(f"primaries are spread only while all nodes work: {problems[0].text}; what helps: {remedy}")
         steps = uneven_primaries(observation, inventory)
         if not steps:
             return count

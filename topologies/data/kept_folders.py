@@ -46,7 +46,7 @@ def merge_folder(owner: Inventory, kept: KeptFiles, target: Access, dry_run: boo
                 findings = merge.compare()
                 if dry_run or not findings.missing:
                     return findings
-                merge.require_room(findings.missing)
+                merge.require_room(inventory.stack, findings.missing)
                 require_writable(target, shards)
                 findings = merge.add_missing(findings)
                 for primary in primaries.values():

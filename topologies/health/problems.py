@@ -3,19 +3,18 @@
 `examination.py` adds drift from the spec. Cluster repair uses the more detailed `cluster_problems.diagnose`.
 """
 
-import math
 from collections.abc import Iterator
 
-from topologies.byte_sizes import MIB
 from topologies.health.certificates import certificate_problems
-from topologies.health.cluster_problems import cluster_problems
+from topologies.health.cluster_problems import SPREAD, cluster_problems
 from topologies.health.functions import library_differences
 from topologies.health.guarantees import failover_problems
 from topologies.health.hosts import silent_hosts
 from topologies.health.observation import NodeState, Observation, closed_reason
-from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
+from topologies.health.problem_types import PlainProblem, Problem, StackState
 from topologies.health.replication_problems import replication_problems, sentinel_problems
 from topologies.health.standby_problems import link_problems, role_problems
+from topologies.servers.capacity import more_memory
 from topologies.servers.closed_for_restore import is_for_migration
 from topologies.stack.inventory import Inventory
 
@@ -46,7 +45,8 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
     found += link_problems(observation)
     found += library_differences(observation, inventory)
     found += certificate_problems(observation)
-    return tuple(sorted(found, key=lambda problem: WORST_FIRST.index(problem.state)))
+    # `hosts spread` refuses until the other problems are gone.
+    return tuple(sorted(found, key=lambda problem: (WORST_FIRST.index(problem.state), problem.remedy == SPREAD)))
 
 
 def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Problem, ...]:
@@ -70,7 +70,7 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
 
 
 def _full_memory(name: str, used_bytes: int) -> Problem:
-    remedy = f"delete keys, or give the nodes twice the memory: {UP} --set memory.maxmemory={math.ceil(2 * used_bytes / MIB)}mb"
+    remedy = f"delete keys, or give the nodes twice the memory: {more_memory('{stack}', used_bytes)}"
     return PlainProblem("full", (name,), f"{name} refuses writes, because its memory is full", remedy=remedy)
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.problem_types import MisplacedKeys
 from topologies.reshard.migrate import migrate_command
+from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.slot_keys import BATCH_BYTES, BATCH_KEYS, KeyBatch, count_keys, used_databases
@@ -103,9 +104,8 @@ def _move(access: Access, holder: KeyLink, owner: KeyLink, slots: Sequence[int])
         if not isinstance(reply, Refused) or ALREADY_THERE in str(reply):
             continue
         if "OOM" in str(reply):
-            raise CheckFailed(
-                f"{owner.node.name} has no memory for keys that belong to it; raise memory.maxmemory, then repair again"
-            )
+            command = more_memory(access.inventory.stack, access.inventory.declared.memory.maxmemory)
+            raise CheckFailed(f"{owner.node.name} has no memory for keys that belong to it; run `{command}`, then repair again")
         raise Unreachable(f"{holder.node.name} could not move keys to {owner.node.name}: {reply}")
 
 

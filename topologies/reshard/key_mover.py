@@ -30,6 +30,7 @@ from topologies.reshard.slot_link import SlotLink
 from topologies.reshard.slot_ownership import assign
 from topologies.reshard.slot_plan import Move
 from topologies.reshard.throttle import ClientWaits, Limits, SourceThrottle, measure_waits, slow_wait, usual_waits
+from topologies.servers.capacity import more_memory
 from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink, worked
 from topologies.servers.node_connections import Refused
@@ -214,7 +215,8 @@ class KeyMover:
         if most and used + arriving > 0.98 * most:
             raise CheckFailed(
                 f"{target.node.name} has no room for {format_bytes(arriving)} more: {format_bytes(used)} of {format_bytes(most)} "
-                "are used. No slot was left half moved. Raise memory.maxmemory or remove data"
+                "are used. No slot was left half moved. Remove data, or make room with "
+                f"`{more_memory(self._access.inventory.stack, used + arriving)}`"
             )
 
     def _require_no_misplaced_keys(self, target: KeyLink, group: Move) -> None:

@@ -1,13 +1,20 @@
 """What a data server can hold: how many databases, how much data, the data types of which modules."""
 
+import math
 from dataclasses import dataclass
 
+from topologies.byte_sizes import MIB
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import info_fields, module_names, pairs, text
 from topologies.stack.inventory import Inventory
 
 TOLERANCE = 1.05
 """The same data takes a little more or less memory after it was loaded again, and a server that was full has to fit again."""
+
+
+def more_memory(stack: str, needed_bytes: float) -> str:
+    """The command that gives each node twice the memory that it needs now."""
+    return f"redis-topologies up --stack {stack} --set memory.maxmemory={math.ceil(2 * needed_bytes / MIB)}mb"
 
 
 @dataclass(frozen=True)

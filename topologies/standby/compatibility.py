@@ -15,7 +15,10 @@ from topologies.stack.inventory import DEFAULT_DATABASES, Inventory
 
 def require_compatible(stack: str, spec: Spec, source: Inventory) -> None:
     """Raises InvalidInput with every reason why `stack` cannot follow `source`."""
-    reasons = (*(f"in {source.stack}, {found}" for found in site_findings(source.declared)), *_shortfalls(spec, source.declared))
+    reasons = (
+        *(f"in {source.stack}, {found}" for found in site_findings(source.declared)),
+        *_shortfalls(stack, spec, source.declared),
+    )
     if reasons:
         raise InvalidInput(f"stack {stack} cannot be the standby of {source.stack}:", reasons)
 
@@ -23,25 +26,27 @@ def require_compatible(stack: str, spec: Spec, source: Inventory) -> None:
 def require_fits_server(stack: str, spec: Spec, source: str, primary: ServerInfo, addresses: int) -> None:
     """Like `require_compatible`, by the INFO of the source's primary, which shows no users."""
     writer = release(primary.engine, primary.version)
-    reasons = list(_data_shortfalls(spec, writer, primary.maxmemory_bytes, primary.highest_database + 1))
+    reasons = list(_data_shortfalls(stack, spec, writer, primary.maxmemory_bytes, primary.highest_database + 1))
     if addresses < (nodes := len(primary.replication.replicas) + 1):
         reasons.append(f"the source has {nodes} data nodes, and any can become primary; list them all in standby_of.addresses")
     if reasons:
         raise InvalidInput(f"stack {stack} cannot be the standby of {source}:", tuple(reasons))
 
 
-def _data_shortfalls(spec: Spec, writer: Release, maxmemory: int, databases: int) -> Iterator[str]:
+def _data_shortfalls(stack: str, spec: Spec, writer: Release, maxmemory: int, databases: int) -> Iterator[str]:
     if not reads_data_of(reader := release(spec.engine.name, spec.engine.version), writer):
         yield f"its engine is {reader}, which cannot read the data of {writer}; use that engine"
     if spec.memory.maxmemory < maxmemory:
-        yield f"it has less memory; set memory.maxmemory to {write_bytes(maxmemory)}"
+        size = write_bytes(maxmemory)
+        command = f"redis-topologies up --stack {stack} --set memory.maxmemory={size}"
+        yield f"it has less memory; set memory.maxmemory to {size} in its spec, or run `{command}`"
     if _databases(spec) < databases:
         yield f"it has fewer databases; set parameters.databases to {databases}"
 
 
-def _shortfalls(spec: Spec, source: Spec) -> Iterator[str]:
+def _shortfalls(stack: str, spec: Spec, source: Spec) -> Iterator[str]:
     writer = release(source.engine.name, source.engine.version)
-    yield from _data_shortfalls(spec, writer, source.memory.maxmemory, _databases(source))
+    yield from _data_shortfalls(stack, spec, writer, source.memory.maxmemory, _databases(source))
     if missing := _modules(source) - _modules(spec):
         yield f"it lacks the modules {', '.join(sorted(missing))}; use the same image and engine.modules"
     # Only the container of a node without replicas can lack this room.

@@ -114,7 +114,7 @@ def of_one_shard(**more: Any) -> Manifest:
 
 
 def require(source: Manifest, capacity: Capacity) -> None:
-    require_capacity(source, {"node-1": source.shards[0]}, {"node-1": capacity})
+    require_capacity("shop", source, {"node-1": source.shards[0]}, {"node-1": capacity})
 
 
 def test_a_stack_that_is_nearly_full_can_restore_its_own_backup() -> None:
@@ -130,7 +130,7 @@ def test_a_stack_that_is_nearly_full_can_restore_its_own_backup() -> None:
     require(of_one_shard(record=earlier_release, parameters={"data": {"repl-backlog-size": str(16 << 20)}}), own)
     always_full = {"used_memory_bytes": 67_108_872, "data_memory_bytes": 66_300_000}  # a cache that evicts, after a backup
     require(of_one_shard(record=always_full), own)
-    with pytest.raises(CheckFailed, match=r"raise memory\.maxmemory"):
+    with pytest.raises(CheckFailed, match=r"`redis-topologies up --stack shop --set memory\.maxmemory=91mb`"):
         require(of_one_shard(record=noted), dataclasses.replace(own, maxmemory_bytes=40 << 20))
 
 

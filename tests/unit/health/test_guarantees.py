@@ -4,8 +4,10 @@ import pytest
 
 from tests.unit.cluster_views import formed as simulated
 from tests.unit.cluster_views import refresh
-from tests.unit.observations import formed, grouped, inventory_of, observed
+from tests.unit.observations import formed, grouped, identifier, inventory_of, observed, with_line
 from topologies.health.guarantees import failover_problems, host_loss_problems, lacks_voters
+from topologies.health.problem_types import UP
+from topologies.health.problems import find_problems
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 ON_HOSTS = inventory_of("cluster", tls="required", hosts=HOSTS)
@@ -52,6 +54,14 @@ def test_a_replica_that_has_moved_away_is_missed_where_writes_need_it(needed, en
     assert [(problem.nodes, problem.text.rpartition("so ")[2]) for problem in problems] == [(("node-1-1",), ending)] * bool(
         ending
     )
+
+
+def test_other_problems_are_repaired_before_replicas_are_moved():
+    inventory = inventory_of("cluster", replicas=2, replication={"min_replicas_to_write": 1})
+    states = grouped(inventory, own_primaries(inventory) | {"node-1-3": "node-2-1"})
+    states["node-3-2"] = with_line(states["node-3-2"], identifier("node-1-1"), connected=False)
+    problems = find_problems(observed(inventory, states), inventory)
+    assert (problems[0].remedy, problems[-1].kind) == (UP, "too_few_replicas")
 
 
 def test_a_host_with_most_primaries_is_a_problem():

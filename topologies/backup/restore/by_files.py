@@ -133,7 +133,7 @@ def _restore(
     files, nodes = _choose_files(manifest, observation, inventory, shard)
     primaries = [node for node in nodes if node.name in files]
     replicas = [node for node in nodes if node.name not in files]
-    require_capacity(manifest, files, _read_capacities(access, primaries))
+    require_capacity(access.inventory.stack, manifest, files, _read_capacities(access, primaries))
     given_up = replace or all(is_given_up(observation.of(node.name).closed_for) for node in nodes)
     if not given_up:
         require_no_data(observation, primaries)

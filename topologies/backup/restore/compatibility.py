@@ -6,7 +6,7 @@ from dataclasses import replace
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps
 from topologies.errors import CheckFailed, HoldsData
 from topologies.health.observation import Observation
-from topologies.servers.capacity import Capacity
+from topologies.servers.capacity import Capacity, more_memory
 from topologies.servers.replies import Slots, format_slots
 from topologies.spec.engine_versions import reads_data_of, release
 from topologies.stack.inventory import Inventory, NodeEntry, database_limit
@@ -73,7 +73,9 @@ def assign_shard_file(manifest: Manifest, primaries: Mapping[str, Slots]) -> dic
     return {name: by_slots[slots] for name, slots in primaries.items()}
 
 
-def require_capacity(manifest: Manifest, files: Mapping[str, ShardRecord], capacities: Mapping[str, Capacity]) -> None:
+def require_capacity(
+    stack: str, manifest: Manifest, files: Mapping[str, ShardRecord], capacities: Mapping[str, Capacity]
+) -> None:
     """Raises CheckFailed when the data is too large for its node, FilesDoNotFit when a server may refuse to load its file.
 
     A server ends when its file has a key in a database that it does not have, or of a module that it does not know. Whether
@@ -82,8 +84,8 @@ def require_capacity(manifest: Manifest, files: Mapping[str, ShardRecord], capac
     databases = database_limit(manifest.topology, manifest.parameters)
     for name, shard in files.items():
         restarted = replace(capacities[name], backlog_bytes=0)  # its replication backlog is empty then
-        if problem := restarted.memory_problem(manifest.data_memory_bytes(shard)):
-            raise CheckFailed(f"{name} {problem}; raise memory.maxmemory of the target. Nothing was changed")
+        if problem := restarted.memory_problem(size := manifest.data_memory_bytes(shard)):
+            raise CheckFailed(f"{name} {problem}. Nothing was changed; `{more_memory(stack, size)}` makes room")
         if capacities[name].databases < databases:
             raise FilesDoNotFit(f"the backup can have keys in {databases} databases, {name} has {capacities[name].databases}")
         if missing := sorted(set(manifest.modules) - capacities[name].modules):

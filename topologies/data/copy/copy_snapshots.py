@@ -39,7 +39,7 @@ from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
 from topologies.health.observation import observe
 from topologies.progress import Report
-from topologies.servers.capacity import Capacity, read_capacity
+from topologies.servers.capacity import Capacity, more_memory, read_capacity
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import data_memory_bytes, databases_with_keys
 from topologies.stack.inventory import Access
@@ -252,7 +252,8 @@ def _require_space(
     def require(needed: Mapping[str, float]) -> None:
         for name, size in needed.items():
             if problem := capacities[name].memory_problem(size):
-                raise CheckFailed(f"{name} {problem}. Nothing was changed; raise memory.maxmemory or give the target more shards")
+                command = more_memory(access.inventory.stack, size)
+                raise CheckFailed(f"{name} {problem}. Nothing was changed; run `{command}`, or give the target more shards")
         require_disk(access, needed)
 
     everything = sum(data_memory_bytes(one.ask_once(server_fields)) for one in sources)

@@ -21,6 +21,7 @@ from topologies.data.copy.target_shards import TargetConnection, TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
+from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import RawCommand
 from topologies.servers.node_connections import Refused
 
@@ -67,7 +68,7 @@ class Merge:
             findings.identical += len(kept.keys() & live.keys()) - len(different)
         return findings
 
-    def require_room(self, keys: Sequence[Key]) -> None:
+    def require_room(self, stack: str, keys: Sequence[Key]) -> None:
         """Raises CheckFailed when the keys would fill a primary, which would then evict live keys or refuse writes."""
         needed: dict[str, int] = defaultdict(int)
         for _, target, names in self._steps(_in_batches(keys)):
@@ -78,7 +79,7 @@ class Merge:
             if limit and used + size > limit:
                 raise CheckFailed(
                     f"{name} has room for {max(0, limit - used) / 1e6:,.1f} MB, and its missing keys take {size / 1e6:,.1f} MB. "
-                    "They were not written; raise memory.maxmemory of the stack"
+                    f"`{more_memory(stack, used + size)}` makes room for them"
                 )
 
     def add_missing(self, found: Findings) -> Findings:
