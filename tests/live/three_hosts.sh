@@ -3,7 +3,7 @@
 #   three_hosts.sh up FOLDER       engines answer at tcp://10.99.0.11:2376 … 13; data below FOLDER, certificates in FOLDER/certs
 #   three_hosts.sh down FOLDER     removes containers, engines, namespaces and the bridge
 #   three_hosts.sh lose N FOLDER   host N dies at once, with all its containers
-#   three_hosts.sh shut_down N FOLDER  its engine is told to stop, as at a shutdown, and then its link goes down
+#   three_hosts.sh shut_down N FOLDER  its engine stops cleanly, as at a shutdown, and then its link goes down
 #   three_hosts.sh restart N FOLDER  it starts again
 # With THREE_HOSTS=1 they are at 10.99.1.11 … 13, beside those of somebody else.
 # Needs root, dockerd, iptables, iproute2, openssl.

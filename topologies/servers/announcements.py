@@ -1,7 +1,7 @@
 """Keeps operations and the spreaders of a stack apart, although they run on different machines.
 
-Whoever works on the stack subscribes to a channel on its nodes, and the others count the subscribers. The announcement ends with
-the connection, so a process that is killed leaves nothing behind.
+A process that works on the stack subscribes to a channel on its nodes, and the others count the subscribers. The announcement
+ends with the connection, so a process that is killed leaves nothing behind.
 """
 
 import threading
@@ -36,7 +36,7 @@ def is_announced(fleet: Fleet, channel: str) -> bool:
 def announced_operation(access: Access) -> Iterator[None]:
     """Keep the spreaders from acting, after one that acts has ended. Raises Busy if it does not end.
 
-    One node on each host is enough. Those that do not answer need not be told, because spreaders act only while all nodes work.
+    One node on each host is enough. Nodes that do not answer are skipped, because spreaders act only while all nodes work.
     """
     if not access.inventory.declared.has_spreaders:
         yield

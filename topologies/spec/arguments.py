@@ -179,7 +179,7 @@ class HealingSettingsArgs(TypedDict, total=False):
     """how long all nodes must have worked before that; ten times as long if a host flaps"""
     forget_after_seconds: int | str | None
     """how long a host may be away before `hosts forget --if-due` recreates its nodes on the other hosts, for example `10m`.
-    Allow for the longest reboot; default: the command refuses to run"""
+    Allow for the longest reboot; default: no host is forgotten by itself"""
 
 
 class HostArgs(TypedDict, total=False):
@@ -377,7 +377,7 @@ class SentinelArgs(TypedDict, total=False):
     down_after_seconds: float | str
     """silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover"""
     failover_timeout_seconds: int | str
-    """half the time after which sentinels that could not agree retry a failover"""
+    """time limit of a failover. Sentinels that could not agree try again after twice this time"""
     service: str
     """name under which clients ask for the primary"""
 

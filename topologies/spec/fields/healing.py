@@ -20,5 +20,5 @@ class HealingSettings(BaseModel):
         None,
         ge=30,
         description="how long a host may be away before `hosts forget --if-due` recreates its nodes on the other hosts, for "
-        "example `10m`. Allow for the longest reboot; default: the command refuses to run",
+        "example `10m`. Allow for the longest reboot; default: no host is forgotten by itself",
     )

@@ -176,7 +176,10 @@ class SentinelSpec(_Model):
         description="silence after which a node counts as down. Below 2 s, a slow command or a busy machine can start a failover",
     )
     failover_timeout_seconds: int = Field(
-        15, ge=1, le=MAX_SECONDS, description="half the time after which sentinels that could not agree retry a failover"
+        15,
+        ge=1,
+        le=MAX_SECONDS,
+        description="time limit of a failover. Sentinels that could not agree try again after twice this time",
     )
     service: str = Field("main", pattern=r"^[A-Za-z0-9._-]+$", description="name under which clients ask for the primary")
 
