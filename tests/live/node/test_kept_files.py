@@ -126,6 +126,9 @@ def test_lost_writes_are_a_problem_until_they_are_merged(create, topology, engin
     assert verdicts(outages) == ["lacking"]
     kept(stack, "discard").failed(64).says("Nothing was deleted", "--accept-loss")
     kept(stack, "merge", "--dry-run").ok().says("3 missing keys would be added", f"{TAG}hash")
+    outages.ask(primary, "CONFIG", "SET", "maxmemory", LARGE_BYTES)
+    kept(stack, "merge").failed(10).says(f"up --stack {stack.name} --set memory.maxmemory=", "kept discard")
+    outages.ask(primary, "CONFIG", "SET", "maxmemory", "128mb")
     assert outages.ask(primary, "EXISTS", f"{TAG}hash") == 0
 
     (advice,) = status["advice"]
