@@ -119,10 +119,10 @@ review_pin() {
         [ -e "$HISTORIES/$history.reached" ] || learn_reach "$history" "$PEERS"
         keep_pinned_files "$(verdict_on "$PINNED" "$history")" || return
     fi
-    # The id of a primary that has just started means nothing to others until one of them follows it. It may yet be told to follow them.
+    # The id of a primary that has just started means nothing to others until one of them has followed it. It may yet have to follow them.
     case $history,$now_received,$info in
         unknown,*) adopt_history "$info" ;;
-        *,0,*connected_slaves:0*) is_pin_current || adopt_history "$info" ;;
+        *,0,*sync_full:0*sync_partial_ok:0*connected_slaves:0*) is_pin_current || adopt_history "$info" ;;
         *) adopt_history "$info" ;;
     esac
     case $info in *:keys=*) content=keys ;; *) content=empty:$(log_bytes "$PINNED.new") ;; esac

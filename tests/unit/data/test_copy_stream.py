@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from tests.unit.observations import inventory_of
 from topologies.data.copy import stream as module
 from topologies.data.copy.large_keys import copy_in_parts
 from topologies.data.copy.stream import CopyNotes, stream
@@ -124,6 +125,7 @@ def wire() -> Iterator[tuple[TargetConnection, socket.socket]]:
         _sock=ours, send_packed_command=lambda packed, **_: ours.sendall(b"".join(packed)), disconnect=lambda: None
     )
     target._waiting = 0
+    target._inventory = inventory_of("standalone", memory={"maxmemory": "64mb"})
     yield target, theirs
     ours.close()
     theirs.close()
@@ -146,7 +148,7 @@ def test_answers_are_counted_however_they_are_cut(wire: tuple[TargetConnection, 
         (b"-MOVED 12 10.0.0.9:6379", TargetMoved, "MOVED"),
         (b"-READONLY You can't write against a read only replica.", TargetMoved, "read only"),
         (b"-CLUSTERDOWN The cluster is down", TargetMoved, "down"),
-        (b"-OOM command not allowed when used memory > 'maxmemory'.", CheckFailed, "raise memory.maxmemory"),
+        (b"-OOM command not allowed when used memory > 'maxmemory'.", CheckFailed, "--set memory.maxmemory=128mb`"),
         (b"-ERR DUMP payload version or checksum are wrong", CheckFailed, "newer engine"),
         (b"-ERR something else", CheckFailed, "refused a key: ERR something else"),
     ],

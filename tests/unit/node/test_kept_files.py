@@ -174,11 +174,21 @@ def test_the_verdict_after_a_failover(run, case: str, tmp_path: Path) -> None:
 
 
 def test_a_primary_that_returns_is_judged_by_the_history_from_before_its_crash(run, tmp_path: Path) -> None:
-    alone = "role:master master_replid:random connected_slaves:0 total_net_repl_input_bytes:0 db0:keys=1"
+    alone = "total_net_repl_input_bytes:0 sync_full:0 sync_partial_ok:0 role:master connected_slaves:0 master_replid:random"
+    alone += " db0:keys=1"
     run("new_log 1; write 1; review_pin; sample old 1000; pin_at_start", AOF="yes")
     run("review_pin; new_log 2", AOF="yes", INFO=alone)
     run("review_pin", AOF="yes", INFO=AFTER, PRIMARY=branched_at(1000))
     assert verdicts(tmp_path) == ["covered"]
+
+
+def test_a_promoted_replica_whose_only_follower_restarts_keeps_no_files(run, tmp_path: Path) -> None:
+    """A rolling restart of an idle stack: the node has received no byte, and is primary only for some seconds."""
+    promoted = "total_net_repl_input_bytes:0 sync_full:0 sync_partial_ok:1 role:master connected_slaves:0 db0:keys=1"
+    run("save data; review_pin; pin_at_start")
+    run("review_pin", INFO=f"{promoted} master_replid:second master_replid2:old")
+    run("review_pin", INFO=f"{AFTER} master_replid2:second")
+    assert kept(tmp_path) == []
 
 
 def test_a_switchover_right_after_the_full_sync_does_not_hide_the_history(run, tmp_path: Path) -> None:

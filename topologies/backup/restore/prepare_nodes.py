@@ -53,8 +53,8 @@ def start_nodes(
             wait.restart()
         if not wait.pause(reason := "; ".join(waiting) or "it has no primary"):
             raise Unreachable(
-                f"stack {inventory.stack} cannot be restored now: {reason}. Nothing was changed; "
-                f"`redis-topologies status --stack {inventory.stack}` says what helps"
+                f"stack {inventory.stack} cannot be restored now: {reason}. Nothing was changed. "
+                f"Run `redis-topologies up --stack {inventory.stack}`, and then this command again"
             )
 
 

@@ -12,6 +12,7 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import look
 from topologies.health.parameters import MEMORY_LIMITS, declared_limits
 from topologies.health.slots import cluster_slots, require_all_slots
+from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.servers.replies import info_fields
@@ -74,6 +75,7 @@ class TargetConnection(KeyLink):
 
     def __init__(self, access: Access, node: NodeEntry, user: str = "admin") -> None:
         super().__init__(access, node, user)
+        self._inventory = access.inventory
         self._waiting = 0
 
     def select(self, database: int) -> None:
@@ -123,7 +125,8 @@ class TargetConnection(KeyLink):
         if any(part in text for part in PRIMARY_CHANGED):
             return TargetMoved(f"{self.node.name}: {text}")
         if "maxmemory" in text:
-            return CheckFailed(f"{self.node.name} is full: {text}; raise memory.maxmemory of the target, then restore again")
+            command = more_memory(self._inventory.stack, self._inventory.declared.memory.maxmemory)
+            return CheckFailed(f"{self.node.name} is full; run `{command}`, and then this command again")
         if "DUMP payload" in text:
             return CheckFailed(f"{self.node.name} cannot read what a newer engine wrote ({text}); use an engine as new as that")
         return CheckFailed(f"{self.node.name} refused a key: {text}")
