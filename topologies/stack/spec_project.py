@@ -213,6 +213,10 @@ class SpecStack(Stack):
     def overrides(self) -> dict[str, str]:
         return _overrides(self.settings())
 
+    def deployed_overrides(self) -> dict[str, str]:
+        base = self.config.noted_base()
+        return self.overrides() if base is None else _overrides(base)
+
     def override(self, changes: Changes) -> None:
         self.home.configure({f"{PROJECT}:{path}": value for path, value in changes.items()})
         self.forget_owner()

@@ -90,6 +90,10 @@ class Stack(ABC):
     def overrides(self) -> dict[str, str]:
         """The fields that its configuration sets over the declared spec."""
 
+    def deployed_overrides(self) -> dict[str, str]:
+        """The overrides of the last update that was not refused. Where those are not recorded, the present ones."""
+        return self.overrides()
+
     @abstractmethod
     def override(self, changes: Changes) -> None:
         """Store changes for this and every later update."""

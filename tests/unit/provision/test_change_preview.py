@@ -67,6 +67,16 @@ def test_what_could_be_lost_is_told_apart_from_what_cannot_be_done() -> None:
     )
 
 
+def test_a_lost_replica_is_recreated_before_it_is_decided_whether_another_can_leave() -> None:
+    before, after = plan_of("replication", replicas=2), plan_of("replication", replicas=1)
+    inventory = inventory_of("replication", replicas=2)
+    seen = observed(inventory, replicated(inventory) | {"node-2": silent("node-2")})
+    assert preview_nodes(after, shape(before, after), seen).losses
+    found = preview_nodes(after, replace(shape(before, after), joining=(after.data_nodes[1],)), seen)
+    assert (found.problems, found.losses) == ((), ())
+    assert found.lines[-1] == "whether nodes can leave is checked after node-2 got a role"
+
+
 def cut_off(state: NodeState) -> NodeState:
     assert state.info is not None
     return replace(state, info=replace(state.info, replication=replace(state.info.replication, link_up=False)))

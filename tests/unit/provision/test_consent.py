@@ -31,3 +31,11 @@ def test_a_refusal_names_the_command_that_restores_the_former_overrides(monkeypa
         raise InvalidInput("it does not fit")
     assert "`redis-topologies up --stack shop --set shards=4 --set tls=preferred --unset limits.files`" in str(refusal.value)
     assert undo_advice(stack, {"replicas": "2"}) == ""
+
+
+def test_every_later_refusal_names_the_overrides_that_were_never_deployed(monkeypatch, tmp_path):
+    stack = checkout(tmp_path).stack("shop")
+    stack.config.create()
+    stack.config.note_base({"shards": "4", "tls": "preferred", "monitoring.slack": "[secret]"})
+    monkeypatch.setattr(stack, "overrides", lambda: {"shards": "4", "replicas": "1"})
+    assert "`redis-topologies up --stack shop --set tls=preferred --unset replicas`" in undo_advice(stack, {})

@@ -5,18 +5,22 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
+from topologies.stack.deployed_settings import SECRET
 from topologies.stack.stack import Changes, Stack
 from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
 
 
 def undo_advice(stack: Stack, changes: Changes) -> str:
-    """A sentence with the command that undoes `changes`; empty if they change nothing. Call it before they are stored."""
-    fields = {path: value for path, value in changes.items() if path not in (SPEC_KEY, OWNER_KEY)}
-    before = stack.overrides() if fields else {}
+    """A sentence with the command that undoes `changes`, and the overrides that were refused earlier; empty if there are none.
+
+    Call it before the changes are stored.
+    """
+    before = stack.deployed_overrides()
+    fields = dict.fromkeys(before) | stack.overrides() | dict(changes)
     options = [
         word
         for path, value in fields.items()
-        if before.get(path) != value
+        if before.get(path) != value and path not in (SPEC_KEY, OWNER_KEY) and SECRET not in (before.get(path), value)
         for word in (("--set", f"{path}={before[path]}") if path in before else ("--unset", path))
     ]
     return f"Your change stays stored; `redis-topologies up --stack {stack} {shlex.join(options)}` undoes it" if options else ""

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import docker
 
 from topologies.byte_sizes import format_bytes
-from topologies.converge.leaving_nodes import departure, quorum_problems, with_extra_nodes, without_slots
+from topologies.converge.leaving_nodes import departure, quorum_problems, takes_no_part, with_extra_nodes, without_slots
 from topologies.converge.parameters import databases_problem, memory_problem
 from topologies.converge.restart_order import data_loss
 from topologies.errors import CheckFailed, Unreachable
@@ -121,7 +121,16 @@ def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> 
     lines += tuple(_copies(change, observation, declared))
     lines += tuple(f"{new} takes over from {old}, which leaves" for old, new in found.switches.items())
     lines += found.reassigned_lines
+    if found.problems and (first := _nodes_without_role(change, observation, declared)):
+        later = f"whether nodes can leave is checked after {', '.join(first)} got a role"
+        return ChangePreview((*lines, later), found.obstacles, voters)
     return ChangePreview(lines, found.obstacles, (*found.problems, *voters))
+
+
+def _nodes_without_role(change: ShapeChange, observation: Observation, declared: Inventory) -> list[str]:
+    """Declared data nodes that are missing or blank. Only this update can make them the replicas that the stack lacks."""
+    blank = {node.name for node in observation.answering if takes_no_part(node)}
+    return [node.name for node in declared.data_nodes if node.name in blank | {joining.name for joining in change.joining}]
 
 
 def moves_slots(plan: Plan, change: ShapeChange, observation: Observation) -> bool:
