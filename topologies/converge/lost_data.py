@@ -46,7 +46,7 @@ def refuse_lost_data(access: Access, observation: Observation, inventory: Invent
 
 
 def settle_lost_data(access: Access, accept_loss: bool, report: Report) -> None:
-    """For `repair`: raise DataLost for blank shards, or let them start empty if the loss is accepted."""
+    """Raise DataLost for blank shards, or let them start empty if the loss is accepted."""
     try:
         refuse_lost_data(access, observe(access), access.inventory)
     except DataLost as error:

@@ -12,6 +12,7 @@ from topologies.converge.converge import decide, reach_shape, refuse_strangers
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.encryption import switch_encryption
 from topologies.converge.leaving_nodes import still_members, with_extra_nodes, without_entries
+from topologies.converge.lost_data import settle_lost_data
 from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop
 from topologies.converge.temporary_replicas import Surge, add_temporary_replicas
 from topologies.converge.wait_until_settled import await_settled
@@ -23,7 +24,7 @@ from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
-from topologies.stack.consent import consent_command
+from topologies.stack.consent import consent_command, has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.waiting import Wait
 
@@ -67,6 +68,7 @@ def await_turn(
     def problem_of(observation: Observation) -> str | None:
         refuse_strangers(observation)
         if not settling.left and needs_convergence(observation, inventory, name, gone):
+            settle_lost_data(access, has_consent(inventory.stack), report)
             away = [] if observation.of(name).reachable else [name]
             _, observation = reach_shape(fleet, access, report, gone=gone, away=away)
         problem = unsafe_to_stop(without_entries(observation, gone), inventory, name, [node.name for node in members])
@@ -99,14 +101,17 @@ def await_turn(
 
 
 def needs_convergence(observation: Observation, inventory: Inventory, name: str, gone: Addresses = frozenset()) -> bool:
-    """Whether the stack has a problem that no waiting would cure, but the convergence would, such as a blank node. Pure.
+    """Whether the stack has a problem that no waiting would cure, such as a blank node. Pure.
 
-    A stack that does not serve all its data, or in which a node besides `name` is silent, is left to the end of the update.
+    The convergence either cures it, or says what a person must decide. It can do neither while a node besides `name` is silent,
+    and it brings no stack back to service without `name`, which may have the newest data.
     """
     states = {problem.state for problem in shape_problems(observation, inventory)}
-    if states != {StackState.DEGRADED} or any(not node.reachable for node in observation.nodes if node.name != name):
+    if not states or any(not node.reachable for node in observation.nodes if node.name != name):
         return False
-    return bool(decide(observation, inventory, gone=gone).actions)
+    if states == {StackState.DEGRADED}:
+        return bool(decide(observation, inventory, gone=gone).actions)
+    return observation.of(name).reachable
 
 
 def _is_running(containers: Containers, name: str) -> bool:

@@ -25,7 +25,8 @@ COPYING = replica("node-3", REPLICATION.node("node-1").address, up=False)
         pytest.param(CLUSTER, formed(CLUSTER) | {"node-1-2": INTRODUCED}, True, id="blank member that has met the others"),
         pytest.param(CLUSTER, formed(CLUSTER), False, id="healthy"),
         pytest.param(REPLICATION, replicated(REPLICATION) | {"node-3": COPYING}, False, id="replica that copies"),
-        pytest.param(REPLICATION, {node.name: blank(node.name) for node in REPLICATION.nodes}, False, id="no data left"),
+        pytest.param(REPLICATION, {node.name: blank(node.name) for node in REPLICATION.nodes}, True, id="no data left"),
+        pytest.param(REPLICATION, {name: blank(name) for name in ("node-1", "node-3")}, False, id="the last copy is silent"),
         pytest.param(
             REPLICATION, {"node-1": replicated(REPLICATION)["node-1"], "node-2": blank("node-2")}, False, id="silent node"
         ),
