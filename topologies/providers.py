@@ -191,9 +191,9 @@ class ConvergenceProvider(_Provider):
 
     It runs when one of these inputs changes: `inventory`, `credentials` (secret), or `revisions` (node container ids and a
     digest of their files). `standing` describes what exists but is not planned: `leaving` nodes, the number of `shards` that the
-    last update aimed for, temporary replicas (`surge`) and Docker hosts that do not answer (`absent`). A refresh stores
-    differences from the declared state as `drift`, and the next update corrects them. It is deleted first, and then writes what
-    the stack keeps to the tags of its `pulumi_stack`.
+    last update aimed for, temporary replicas (`surge`), Docker hosts that do not answer (`absent`), and data that a `down` has
+    kept (`was_down`). A refresh stores differences from the declared state as `drift`, and the next update corrects them. It is
+    deleted first, and then writes what the stack keeps to the tags of its `pulumi_stack`.
     """
 
     def create(self, props: dict[str, Any]) -> CreateResult:
@@ -368,7 +368,7 @@ def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
         rebalance=any(count not in (None, _shards(news)) for count in (standing.get("shards"), _shards(olds))),
         accept_loss=bool(_with_consent(news["inventory"])["spec"].get("change", {}).get("accept_loss")),
         is_other_trust=_trusted_by_sentinels(olds) not in ("", news["inventory"].get("ca", "")),
-        was_up=bool(olds),
+        was_up=bool(olds or standing.get("was_down")),
     )
 
 

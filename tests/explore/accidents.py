@@ -24,7 +24,10 @@ FILLERS = (*[(2**18, 32)] * 5, (2**12, 200), (2**6, 500))
 
 
 class Accidents:
-    """`backed_up` are the keys that a lost disk does not destroy, because a backup has them."""
+    """`backed_up` are the keys that a lost disk does not destroy, because a backup has them.
+
+    While the stack `is_down`, removing its volumes is the documented way to delete its data.
+    """
 
     def __init__(self, sites: Sites, application: Application, eviction: str) -> None:
         self._sites, self._application, self._eviction = sites, application, eviction
@@ -33,6 +36,7 @@ class Accidents:
         self._full_disks: list[str] = []
         self._has_fillers = False
         self.backed_up: Keys = frozenset()
+        self.is_down = False
 
     @property
     def may_evict(self) -> bool:
@@ -60,7 +64,7 @@ class Accidents:
         else:
             self._away += [(site, node) for node in nodes]
         destroyed = frozenset().union(*before.values()).difference(*after.values())
-        if accident.kind in LOSS_OF_FILES:
+        if accident.kind in LOSS_OF_FILES and not (self.is_down and accident.kind == "remove"):
             destroyed -= self.backed_up
         is_damaged = accident.kind in LOSS_OF_FILES or any(keys - after[name] for name, keys in before.items())
         what = f"{accident}: {', '.join(node.container for node in nodes)}"

@@ -193,7 +193,10 @@ class Game:
         return []
 
     def _type(self, line: str, interruption: Interruption | None = None, was_advised: bool = False) -> Ran:
+        command = shlex.split(line)[1]
+        self._accidents.is_down |= command == "down"
         ran, _ = self._terminal.type(line, interruption)
+        self._accidents.is_down &= (command, ran.code) != ("up", ExitCode.OK)
         self._record(ran := replace(ran, was_advised=was_advised))
         for site in self._sites.all:
             site.refresh()

@@ -45,7 +45,7 @@ def lose_everything(stack: Stack) -> Access:
     stack.destroy().ok()
     for name in stack.volumes():
         stack.remove_volume(name)
-    stack.up().ok()
+    stack.up().ok().says("kept when it went down are gone")
     access = stack.access()
     assert contents(access) == {}
     return access

@@ -61,10 +61,20 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
         if own_changes(stack) is not None:
             values = settings_as_deployed(stack, values)
         args = replace(args, settings=Deployed(values=values, file=StackConfig(stack, home.workspace.folder).file_id()))
-    if args.existing or not (args.has_kept_data or args.settings):
+    is_unformed = bool(args.generation) and kept.CONVERGENCE_TYPE not in kept.types_in_state(home, stack)
+    if not is_unformed and (args.existing or not (args.has_kept_data or args.settings)):
         return args
     record, in_state = _remains(home, stack, args.has_kept_data)
     if kept.CONVERGENCE_TYPE in in_state:  # only its containers were removed; a record is from an earlier `down`
+        return args
+    args = replace(args, was_down=record is not None and args.has_volumes)
+    has_other_source = args.plan.spec.restore_from or args.plan.spec.standby_of
+    if record and not (args.has_volumes or has_other_source):  # no refusal: removing the volumes is a way to delete the data
+        pulumi.log.warn(
+            f"the volumes that stack {stack} kept when it went down are gone, so it starts empty. If it has a backup, "
+            f"`redis-topologies restore --stack {stack}` brings that back"
+        )
+    if args.existing:  # an `up` has failed after it created them
         return args
     has_passwords = kept.CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
     if record and args.settings and not has_passwords:

@@ -136,11 +136,12 @@ class TopologyArgs:
     otherwise match the plan. `leaving` are running nodes that are no longer planned. `shards` is the last `up`'s target shard
     count. `rotations` are past and ongoing password and certificate rotations. `absent` are unreachable Docker hosts. `present`
     has the nodes' current addresses where they differ from the plan (existing_nodes.py). `agent_engine` is where a multi-host
-    stack's backup agent runs. `has_kept_data`: a data volume has been used before. `generation` is this update's
-    (`stack/generation.py`). `receivers` replace those of a spec whose secrets are masked. `passwords` are the
+    stack's backup agent runs. `has_volumes`: a data volume exists. `has_kept_data`: one has been used before. `generation` is
+    this update's (`stack/generation.py`). `receivers` replace those of a spec whose secrets are masked. `passwords` are the
     inputs from `own_passwords.py`.
 
-    `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, and the `kept_secrets`.
+    `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, the `kept_secrets`, and whether
+    the stack `was_down` with its data on those volumes.
     """
 
     plan: Plan
@@ -153,6 +154,8 @@ class TopologyArgs:
     agent_engine: Mapping[str, str] = field(default_factory=dict)
     images: Mapping[str, str] = field(default_factory=dict)
     has_kept_data: bool = False
+    has_volumes: bool = False
+    was_down: bool = False
     pulumi_stack: str = ""
     settings: Deployed | None = None
     kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
@@ -347,6 +350,7 @@ def _convergence(
             "shards": args.shards,
             "surge": _surge(args.plan),
             **args.absence,
+            **({"was_down": True} if args.was_down else {}),
         },
         **({"pulumi_stack": args.pulumi_stack} if args.pulumi_stack else {}),
     }
