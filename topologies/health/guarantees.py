@@ -29,8 +29,8 @@ def failover_problems(observation: Observation, inventory: Inventory) -> Iterato
     if inventory.topology != "cluster":
         return
     slots = cluster_slots(observation, inventory)
-    if slots.unserved or len(slots.views) < len(inventory.data_nodes):
-        return  # other problems name the cause
+    if slots.unserved or sum(bool(view.others) for view in slots.views.values()) < len(inventory.data_nodes):
+        return  # other problems name the cause, and no slot or replica can move until all nodes are members
     voters = voting_primaries(observation)
     if lacks_voters(inventory, len(voters)):
         text = f"slots are owned by only {plural(len(voters), 'shard')}, and {WHY_THREE}"

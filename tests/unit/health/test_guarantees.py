@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.cluster_views import formed as simulated
 from tests.unit.cluster_views import refresh
-from tests.unit.observations import formed, grouped, identifier, inventory_of, observed, with_line
+from tests.unit.observations import blank_member, formed, grouped, identifier, inventory_of, observed, with_line
 from topologies.health.guarantees import failover_problems, host_loss_problems, lacks_voters
 from topologies.health.problem_types import UP
 from topologies.health.problems import find_problems
@@ -54,6 +54,14 @@ def test_a_replica_that_has_moved_away_is_missed_where_writes_need_it(needed, en
     assert [(problem.nodes, problem.text.rpartition("so ")[2]) for problem in problems] == [(("node-1-1",), ending)] * bool(
         ending
     )
+
+
+def test_a_blank_node_must_join_before_slots_can_move():
+    inventory = inventory_of("cluster")
+    states = grouped(inventory, own_primaries(inventory) | {"node-3-1": "node-1-1", "node-3-2": "node-1-1"})
+    assert [problem.kind for problem in failover_problems(observed(inventory, states), inventory)] == ["too_few_voters"]
+    states["node-1-2"] = blank_member(inventory, "node-1-2", "f" * 40)
+    assert find_problems(observed(inventory, states), inventory)[0].remedy == UP
 
 
 def test_other_problems_are_repaired_before_replicas_are_moved():
