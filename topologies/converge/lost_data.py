@@ -1,11 +1,12 @@
 """Keeps a stack that has lost every copy of a shard from being formed anew, empty, as if nothing had happened."""
 
 from collections.abc import Mapping, Sequence
+from itertools import chain
 
 from topologies.converge.converge import reach_shape
 from topologies.errors import CheckFailed
 from topologies.health.lost_shards import START_EMPTY, loss_problem, lost_shards, may_have_backups
-from topologies.health.observation import Observation, look, observe
+from topologies.health.observation import ClusterView, Observation, look, observe
 from topologies.health.shards import LiveShard
 from topologies.health.slots import cluster_slots
 from topologies.progress import Report
@@ -76,13 +77,20 @@ def place_blank_nodes(access: Access, report: Report, former: Sequence[Slots] = 
             observation = look(fleet, inventory)
             if inventory.topology != "cluster" or not (lost := lost_shards(observation, inventory)):
                 raise
-        for name, slots in new_owners(cluster_slots(observation, inventory).unserved, lost, former).items():
+        cluster = cluster_slots(observation, inventory)
+        for name, slots in new_owners(cluster.unserved, lost, former).items():
             fleet.links[name].ensure_ours()
-            claim: Command = ["CLUSTER", "ADDSLOTSRANGE", *(number for pair in slots for number in pair)]
-            for reply in fleet.links[name].ask_all([claim, ("CLUSTER", "BUMPEPOCH")]):
+            for reply in fleet.links[name].ask_all(claim(slots, cluster.views[name])):
                 worked(reply)
             report(f"{name} gets the lost slots {format_slots(slots)}")
         reach_shape(fleet, access, report)
+
+
+def claim(slots: Slots, view: ClusterView) -> list[Command]:
+    """The commands with which a node takes lost slots. An empty node that has survived still lists their former owner. Pure."""
+    listed = ranges_of({slot for line in view.others for slot in slots_in(line.slots)}.intersection(slots_in(slots)))
+    steps = (("DELSLOTSRANGE", listed), ("ADDSLOTSRANGE", slots))
+    return [*(("CLUSTER", verb, *chain(*ranges)) for verb, ranges in steps if ranges), ("CLUSTER", "BUMPEPOCH")]
 
 
 def new_owners(unserved: Slots, lost: Sequence[LiveShard], former: Sequence[Slots] = ()) -> Mapping[str, Slots]:

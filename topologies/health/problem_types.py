@@ -15,6 +15,7 @@ MOST_RANGES = 8
 
 UP = "redis-topologies up --stack {stack}"
 REPAIR = "redis-topologies repair --stack {stack}"
+CLUSTER_TAKEOVER = f"{REPAIR} --accept-loss"
 
 
 class StackState(StrEnum):
@@ -121,7 +122,7 @@ class SlotsWithoutPrimary(_ClusterProblem):
 
     @property
     def remedy(self) -> str:  # type: ignore[override]
-        return f"{REPAIR} --accept-loss" if self.is_replaced and self.is_outdated else UP
+        return CLUSTER_TAKEOVER if self.is_replaced and self.is_outdated else UP
 
 
 @dataclass(frozen=True)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from topologies.health.observation import NodeState, Observation, SentinelView
-from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
+from topologies.health.problem_types import CLUSTER_TAKEOVER, UP, PlainProblem, Problem, StackState
 from topologies.health.shards import live_shards
 from topologies.stack.inventory import Inventory
 
@@ -58,10 +58,11 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
 
 def with_takeover_first(problems: Sequence[Problem], observation: Observation) -> tuple[Problem, ...]:
     """Take `up` out of all advice while it would only refuse: every copy is there, and a person must choose the primary."""
-    is_blocked = any(problem.remedy == SWITCHOVER for problem in problems) and all(node.reachable for node in observation.nodes)
+    takeover = next((problem.remedy for problem in problems if problem.remedy in (SWITCHOVER, CLUSTER_TAKEOVER)), None)
+    if takeover is None or not all(node.reachable for node in observation.nodes):
+        return tuple(problems)
     return tuple(
-        PlainProblem(one.kind, one.nodes, one.text, one.state, SWITCHOVER) if is_blocked and one.remedy == UP else one
-        for one in problems
+        PlainProblem(one.kind, one.nodes, one.text, one.state, takeover) if one.remedy == UP else one for one in problems
     )
 
 

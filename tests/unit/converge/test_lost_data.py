@@ -1,10 +1,12 @@
 """When blank nodes mean lost data, and which of them get the lost slots."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.unit.cluster_views import formed
 from topologies.converge import lost_data as module
-from topologies.converge.lost_data import DataLost, new_owners, refuse_lost_data, start_empty
+from topologies.converge.lost_data import DataLost, claim, new_owners, refuse_lost_data, start_empty
 from topologies.health.shards import LiveShard
 
 BACKUP = (((0, 5460),), ((5461, 10921),), ((10922, 16383),))
@@ -63,3 +65,10 @@ def test_blank_nodes_get_the_lost_slots_as_the_backup_has_them(blank, lost, owne
 def test_slots_that_fit_no_backup_are_shared_evenly(former):
     assert new_owners(((0, 99),), shards(1, 3), former) == {"node-1-1": ((0, 49),), "node-3-1": ((50, 99),)}
     assert new_owners(((5461, 11000),), shards(2), former) == {"node-2-1": ((5461, 11000),)}
+
+
+def test_a_node_that_still_lists_the_former_owner_unassigns_only_those_slots_first():
+    view = formed().observe().of("node-1-2").cluster
+    assert claim(((10, 20),), view)[:2] == [("CLUSTER", "DELSLOTSRANGE", 10, 20), ("CLUSTER", "ADDSLOTSRANGE", 10, 20)]
+    alone = replace(view, nodes=(view.me,))
+    assert claim(((10, 20),), alone) == [("CLUSTER", "ADDSLOTSRANGE", 10, 20), ("CLUSTER", "BUMPEPOCH")]

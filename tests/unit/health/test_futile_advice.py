@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from tests.unit.observations import blank, inventory_of, observed, replica, sentinel
-from topologies.health.problem_types import UP
+from tests.unit.observations import blank, formed, inventory_of, observed, replica, sentinel
+from topologies.health.problem_types import UP, PlainProblem, SlotsWithoutPrimary
 from topologies.health.problems import find_problems
 from topologies.health.replication_problems import SWITCHOVER, with_takeover_first
 
@@ -25,3 +25,10 @@ def test_only_a_takeover_helps_when_every_copy_is_there_and_stale():
 
 def test_up_comes_first_while_it_can_bring_a_node_back():
     assert UP in remedies({**STALE, **SENTINELS})
+
+
+def test_the_same_holds_for_a_shard_of_a_cluster():
+    cluster = inventory_of("cluster")
+    leaderless = SlotsWithoutPrimary("node-1-1", (0,), (("node-1-2", 9),), majority=True, is_replaced=True, is_outdated=True)
+    problems = with_takeover_first([leaderless, PlainProblem("view", (), "")], observed(cluster, formed(cluster)))
+    assert {problem.remedy for problem in problems} == {"redis-topologies repair --stack {stack} --accept-loss"}
