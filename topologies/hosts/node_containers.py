@@ -193,12 +193,12 @@ class Containers:
     def gave_up(self, nodes: Iterable[NodeEntry]) -> str | None:
         """Return why one of these unreachable nodes cannot start, or None if they all still may.
 
-        A node cannot start if it has exited, is in a restart loop, or waits for an operator's decision.
+        A node cannot start if its container is gone, has exited, is in a restart loop, or waits for an operator's decision.
         """
         for node in nodes:
             found = self.inspect(node)
             if found is None:
-                continue
+                return f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS

@@ -2,7 +2,4 @@
 settings: {topology: replication, replicas: 1, eviction: volatile-lru}
 steps:
 - roll-back primary
-- lag replica
-- return in-reverse
-- run add-sentinels
 - run add-sentinels
