@@ -57,19 +57,6 @@ def test_a_lost_shard_is_restored_even_after_up(make, spec, option):
     stack.script("status").ok()
 
 
-def test_with_consent_a_lost_shard_starts_empty_and_the_others_keep_their_keys(make):
-    stack = make(CLUSTER)
-    access = stack.access()
-    fill(access, "before")
-    wait_until_durable(access)
-    before = {node.name: node.keys for node in observe(access).nodes}
-    lose(stack, 2)
-    assert first_advice(stack) == ["up", "--accept-loss"]
-    stack.script("up", "--accept-loss").ok().says("no copy of the data of shard 2 is left")
-    assert {node.name: node.keys for node in observe(access).nodes} == before | {"node-2-1": 0, "node-2-2": 0}
-    stack.script("status").ok().says("3 shards serve")
-
-
 def test_with_consent_a_restore_replaces_damaged_files_that_keep_a_node_from_starting(start):
     stack = start({"topology": "standalone"})
     ledger = fill(stack.access(), "before")

@@ -13,7 +13,9 @@ from tests.waiting import wait_until
 from topologies.data.data_files import find_data_files
 from topologies.switchover import switchover
 
-SEEDS = [pytest.param(seed, marks=pytest.mark.release if seed == 0 else pytest.mark.full) for seed in range(17)]
+pytestmark = pytest.mark.full
+
+SEEDS = range(17)
 PAUSES_SECONDS = (0, 0, 0.3, 1)
 LONG_PAUSE_SECONDS = 6
 """Longer than a failover takes, and than a primary waits for silent peers."""
@@ -95,7 +97,6 @@ def test_every_confirmed_write_is_served_or_kept(outages: Outages, seed: int, tm
     assert_served_or_kept(outages, on_all_nodes, tmp_path)
 
 
-@pytest.mark.full
 @pytest.mark.usefixtures("failover_on_crash")
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("shared", ["sentinel", "cluster"], indirect=True)

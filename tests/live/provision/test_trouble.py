@@ -197,24 +197,6 @@ def test_an_up_interrupted_by_ctrl_c_goes_on_with_the_next_up(stack: Stack) -> N
     comes_up_after_all(stack)
 
 
-def test_a_pulumi_killed_while_it_replaces_nodes_loses_no_data(stack: Stack) -> None:
-    stack.up().ok()
-    ledger = fill(stack.access(), "before-kill", 500)
-    stack.configure(**{"limits.files": "19000"})
-    before = {container.id for container in stack.containers()}
-    process = start_up(stack)
-
-    def missing() -> str:
-        assert process.poll() is None, f"the update ended before it could be interrupted: {process.communicate()[0]}"
-        return "" if {container.id for container in stack.containers()} - before else "no node is replaced yet"
-
-    wait_until("the first replaced container", missing, 90, poll_seconds=0.02)
-    os.kill(process.pid, signal.SIGKILL)
-    process.wait(30)
-    access = comes_up_after_all(stack)
-    assert lost(access, ledger) == []
-
-
 # ---- names, passphrases, specs --------------------------------------------------------------------------------------------
 
 

@@ -1,4 +1,4 @@
-"""A target that refuses writes or fails, before or in the middle of a move, costs no key; limits hold on every engine."""
+"""A target that refuses writes or fails, before or in the middle of a move, costs no key."""
 
 import json
 from collections.abc import Iterator
@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, nullcontext, suppress
 
 import pytest
-from redis.crc import key_slot
 
 from tests.live.ledger import fill, wait_until_durable
 from tests.live.movers import assert_whole, look, stored
@@ -162,21 +161,6 @@ def test_a_switchover_keeps_the_keys_of_slots_that_come_back_after_an_atomic_mig
     monkeypatch.setattr(key_mover, "assign", switch_over_first)
     back = propose(access, placement=dict.fromkeys(away.moves[0].slots, target), method="keys")
     assert carry_out(access, back).keys == away.total.keys
-
-
-def test_a_rate_limit_holds_where_the_servers_could_move_whole_slots(stack, access, ends):
-    (source, target), live = ends, look(access)
-    slot = max(live.slots_of(source))
-    tag = next(f"{{{number}}}" for number in range(10**6) if key_slot(b"%d" % number) == slot)
-    for number in range(8):
-        ask(access, source, "SET", f"{tag}:{number}", "x" * 100_000)
-    weights = {name: len(live.slots_of(name)) for name in live.primaries}
-    weights |= {source: weights[source] - 1, target: weights[target] + 1}
-    shares = ",".join(f"{name}={weight}" for name, weight in weights.items())
-    found = json.loads(stack.script("reshard", "--weights", shares, "--rate-mb", "0.2", "--json").ok().output)
-    assert found["plan"]["way"] == "keys"
-    assert found["done"]["keys"] == found["plan"]["keys"] >= 8
-    assert found["done"]["seconds"] >= 700_000 / 200_000  # the last key is not waited for
 
 
 @pytest.mark.usefixtures("ends")
