@@ -125,7 +125,8 @@ def test_a_cluster_changes_its_encryption_with_temporary_replicas(tmp_path: Path
 
 
 def test_an_image_that_does_not_start_takes_no_node(tmp_path: Path, pytestconfig: pytest.Config, broken_image: str) -> None:
-    with throw_away_stack("surge-broken", CLUSTER, tmp_path, pytestconfig) as stack:
+    spec = CLUSTER | {"engine": {"version": "8.0"}}  # that of the broken image
+    with throw_away_stack("surge-broken", spec, tmp_path, pytestconfig) as stack:
         stack.up().ok()
         before = {str(c.name): c.id for c in stack.containers() if not str(c.name).endswith("carrier")}
         stack.configure(**{"engine.image": broken_image})
