@@ -29,6 +29,7 @@ FROM {BASE}
 USER root
 RUN server=$(command -v redis-server) && mv "$server" "$server.real" && \\
     printf '#!/bin/sh\\n[ "$1" = --version ] && exec %s.real --version\\n' "$server" > "$server" && \\
+    printf '[ -d /tmp/config ] && exec %s.real "$@"\\n' "$server" >> "$server" && \\
     printf 'echo this build cannot run here\\nexit 3\\n' >> "$server" && \\
     chmod 755 "$server"
 USER redis
@@ -90,7 +91,7 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
 
 @pytest.fixture(scope="module")
 def broken_image(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """An image whose server reports its version but does not start."""
+    """An image whose server reports its version and passes the trial of `up`, but does not start as a node."""
     folder = tmp_path_factory.mktemp("broken")
     (folder / "Dockerfile").write_text(DOCKERFILE)
     engine().images.build(path=str(folder), tag=BROKEN, rm=True, network_mode="none")
