@@ -211,7 +211,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
         engine,
         images,
         is_kept,
-        has_volumes=not {volume.name for volume in state.volumes}.isdisjoint(node.volume for node in plan.data_nodes),
+        has_volumes=is_kept or any(node.volume == volume.name for volume in state.volumes for node in plan.data_nodes),
         generation=generation,
         with_ulimits=with_declared_ulimits(plan, states, engines),
         receivers=receivers,

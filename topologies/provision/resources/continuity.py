@@ -71,8 +71,8 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
     has_other_source = args.plan.spec.restore_from or args.plan.spec.standby_of
     if record and not (args.has_volumes or has_other_source):  # no refusal: removing the volumes is a way to delete the data
         pulumi.log.warn(
-            f"the volumes that stack {stack} kept when it went down are gone, so it starts empty. If it has a backup, "
-            f"`redis-topologies restore --stack {stack}` brings that back"
+            f"the volumes that stack {stack} kept when it went down are gone, so it starts empty, with new passwords. If it has "
+            f"a backup, `redis-topologies restore --stack {stack}` brings that back"
         )
     if args.existing:  # an `up` has failed after it created them
         return args
@@ -84,7 +84,7 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
             f"this Pulumi stack has no passwords for the kept data of stack {stack}, so it gets new ones, and with TLS a new "
             "certificate authority; give applications the new output `connection`"
         )
-    return replace(args, kept_secrets=_secrets(home, stack, record)) if record and args.has_kept_data else args
+    return replace(args, kept_secrets=_secrets(home, stack, record)) if record and args.has_volumes else args
 
 
 def _remains(home: PulumiStack, stack: str, has_kept_data: bool) -> tuple[kept.Kept | None, frozenset[str]]:
