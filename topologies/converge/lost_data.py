@@ -89,8 +89,8 @@ def place_blank_nodes(access: Access, report: Report, former: Sequence[Slots] = 
 def claim(slots: Slots, view: ClusterView) -> list[Command]:
     """The commands with which a node takes lost slots. An empty node that has survived still lists their former owner. Pure."""
     listed = ranges_of({slot for line in view.others for slot in slots_in(line.slots)}.intersection(slots_in(slots)))
-    steps = (("DELSLOTSRANGE", listed), ("ADDSLOTSRANGE", slots))
-    return [*(("CLUSTER", verb, *chain(*ranges)) for verb, ranges in steps if ranges), ("CLUSTER", "BUMPEPOCH")]
+    release: list[Command] = [("CLUSTER", "DELSLOTSRANGE", *chain.from_iterable(listed))] if listed else []
+    return [*release, ("CLUSTER", "ADDSLOTSRANGE", *chain.from_iterable(slots)), ("CLUSTER", "BUMPEPOCH")]
 
 
 def new_owners(unserved: Slots, lost: Sequence[LiveShard], former: Sequence[Slots] = ()) -> Mapping[str, Slots]:
