@@ -44,15 +44,17 @@ class Files:
 
 
 def files(info: str) -> Files:
-    """Read INFO persistence."""
+    """Read INFO persistence. A server retries a failed first rewrite without end, so such a scheduled retry does not count."""
     fields = info_fields(info)
-    rewriting = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
+    rewrite_ok = fields.get("aof_last_bgrewrite_status") == "ok"
+    is_retry = not rewrite_ok and fields.get("rdb_bgsave_in_progress") != "1"
+    rewriting = ("aof_rewrite_in_progress",) if is_retry else ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
     busy = (*rewriting, "rdb_bgsave_in_progress", "async_loading", "loading")
     return Files(
         append_only=fields.get("aof_enabled") == "1",
         is_busy=any(fields.get(name) == "1" for name in busy),
         is_rewriting=any(fields.get(name) == "1" for name in rewriting),
-        rewrite_ok=fields.get("aof_last_bgrewrite_status") == "ok",
+        rewrite_ok=rewrite_ok,
         save_ok=fields.get("rdb_last_bgsave_status") == "ok",
     )
 
