@@ -17,10 +17,11 @@ def test_the_output_is_as_shown(stack, guide):
     ledger = fill(stack.access(), guide)
     examples = [example for example in examples_in(ROOT / "docs" / "guide" / guide) if example.shown]
     assert examples
+    env = stack.env | {"COLUMNS": "200"}  # workers of xdist inherit a width of 80, in which tables lose columns
     for example in examples:
         commands = (
             shlex.split(line.replace("--stack cluster", f"--stack {stack.name}"), comments=True) for line in example.commands
         )
-        printed = "".join(run(command, stack.env).ok().text for command in commands).replace(stack.name, "cluster")
+        printed = "".join(run(command, env).ok().text for command in commands).replace(stack.name, "cluster")
         assert missing_lines(example.shown, printed) == [], printed
     assert lost(stack.access(), ledger) == []
