@@ -2,8 +2,9 @@
 
 import os
 import threading
-import time
 from pathlib import Path
+
+from topologies import real_time as time
 
 POLL_SECONDS = 0.5
 EXIT_CODE = 1
