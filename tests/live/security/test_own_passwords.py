@@ -56,6 +56,7 @@ def containers(stack):
 )
 def test_a_password_from_a_file_through_a_change_and_a_leak(installation, server):
     user, stack, printed = new_user(installation, wheel_of(installation)), fresh_name("own"), []
+    user.env.pop("REPORT", None)  # make exports an empty variable of this name
     with_variable = replace(user, env={**user.env, "REPORT": REPORT})
     (user.folder / f"{stack}.yaml").write_text(SPEC.format(engine=server))
     file = user.folder / "app.password"
