@@ -20,6 +20,7 @@ from topologies.stack.inventory import Access, Inventory, NodeEntry, database_li
 
 T = TypeVar("T")
 
+SAVE = "save"
 IMMUTABLE = "immutable"
 """Word in a server's refusal of a parameter that it reads only when it starts."""
 
@@ -51,11 +52,17 @@ def settle_parameters(access: Access, fleet: Fleet, observation: Observation, re
     if problem:
         raise CheckFailed(problem)
     lines = []
-    applied = apply_parameters(fleet, inventory)
-    for line in describe_changes(applied, inventory.data_nodes):
-        lines.append(line)
-        report(line)
+
+    def apply(only: str | None = None) -> dict[str, Applied]:
+        outcome = apply_parameters(fleet, inventory, only)
+        for line in describe_changes(outcome, inventory.data_nodes):
+            lines.append(line)
+            report(line)
+        return outcome
+
+    applied = apply()
     lines += switch_append_only(fleet, inventory, report)
+    apply(SAVE)
     waiting = {name: one.waiting for name, one in applied.items() if one.waiting}
     if not waiting:
         return lines
@@ -72,6 +79,7 @@ def apply_parameters(fleet: Fleet, inventory: Inventory, only: str | None = None
 
     All or nothing: raises CheckFailed with node, value and the server's own words when one refuses for another reason than that
     it needs a restart, after what had been set was set back. One node goes first, so that a refusal mostly touches nobody else.
+    Snapshots that an append-only file replaces are stopped only with `only=SAVE`, once that file is written.
     """
     declared = [name for name in inventory.parameters.get("data", {}) if only in (None, name)]
     expected = {n: value for n, value in expected_parameters(inventory).items() if only in (None, n)}
@@ -81,6 +89,8 @@ def apply_parameters(fleet: Fleet, inventory: Inventory, only: str | None = None
     wanted = {name: differing(expected, values) for name, values in live.items()}
     for values in wanted.values():
         values.pop(APPEND_ONLY, None)
+        if expected.get(APPEND_ONLY) == "yes" and values.get(SAVE) == "":
+            del values[SAVE]
     due = [name for name in names if wanted[name]]
     attempts: dict[str, _Attempt | ToolkitError] = {}
     for group in (due[:1], due[1:]):

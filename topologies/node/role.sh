@@ -108,6 +108,9 @@ settle_append_only() {
         say "appendonly is $declared, but the data is as with $append_only: starting so, the next \`pulumi up\` switches"
 }
 
+# True when the append-only file is all that this node is declared to keep, and it starts without one.
+awaits_its_log() { [ "$append_only:$(declared_value appendonly):$(save_points "$shared/declared.conf")" = no:yes:no ]; }
+
 # Settings of this node alone: its identity, its certificate, its ports and the address that it announces.
 own_lines() {
     local title plain_port tls_port
@@ -142,6 +145,7 @@ server_conf_lines() {
     printf 'include %s/declared.conf\n' "$shared"
     own_lines || return
     [ -z "$append_only" ] || printf 'appendonly %s\n' "$append_only"
+    ! awaits_its_log || echo 'save 60 1' # or it would save nothing until the next `up`
     # Nothing is evicted before the data was compared with the backup. The limit returns in topologies/converge/closed_nodes.py.
     [ ! -e "$DATA/fenced" ] || printf 'aclfile %s/fenced.acl\nmaxmemory 0\n' "$DATA"
     promotion_bar || return

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -11,7 +12,14 @@ from tests.unit.observations import PERSISTENCE, inventory_of, observed, primary
 from topologies.converge import data_files
 from topologies.converge.append_only_file import switch_append_only
 from topologies.converge.data_files import files, save_changes
-from topologies.converge.parameters import Applied, apply_parameters, databases_problem, describe_changes, memory_problem
+from topologies.converge.parameters import (
+    Applied,
+    apply_parameters,
+    databases_problem,
+    describe_changes,
+    memory_problem,
+    settle_parameters,
+)
 from topologies.converge.restart_order import data_loss
 from topologies.errors import CheckFailed
 from topologies.health.observation import NodeState, Observation
@@ -147,6 +155,23 @@ def test_an_append_only_file_that_cannot_be_written_is_switched_off_again() -> N
     assert fleet.links["node-1"].config["appendonly"] == "no"
     assert ("CONFIG", "REWRITE") not in fleet.links["node-1"].sent
     assert fleet.links["node-2"].sent == []
+
+
+def test_snapshots_stop_only_after_the_append_only_file_was_written() -> None:
+    inventory = inventory_of("standalone", persistence={"policy": "aof"})
+    fleet = FakeFleet(inventory, inventory.parameters["data"] | {"appendonly": "no", "save": "60 1"})
+    node = fleet.links["node-1"]
+
+    def settle() -> None:
+        settle_parameters(SimpleNamespace(inventory=inventory), fleet.as_fleet, SimpleNamespace(nodes=()), lambda _: None)
+
+    node.info = IDLE.replace("bgrewrite_status:ok", "bgrewrite_status:err")
+    with pytest.raises(CheckFailed, match="could not write its append-only file"):
+        settle()
+    assert (node.config["appendonly"], node.config["save"]) == ("no", "60 1")
+    node.info = IDLE
+    settle()
+    assert node.sent[-3:] == [("CONFIG", "SET", "appendonly", "yes"), ("CONFIG", "REWRITE"), ("CONFIG", "SET", "save", "")]
 
 
 @pytest.mark.parametrize(

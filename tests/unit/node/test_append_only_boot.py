@@ -58,7 +58,7 @@ def test_an_empty_node_that_ran_with_a_log_keeps_it(tmp_path: Path) -> None:
 ASKED = """
 in_present_subnet() { cat "$1"; }
 say() { :; }; replace() { printf '%s\\n' "$2" > "$1"; }
-. "$1"; . "${1%/*}/confirm.sh"; . "${1%/*}/promotion.sh"
+. "$1"; . "${1%/*}/data_files.sh"; . "${1%/*}/confirm.sh"; . "${1%/*}/promotion.sh"
 primary_elsewhere() { echo $ELSEWHERE; }
 withholding_lines() { :; }
 yield_to_newer_copy() { touch "$DATA/waited"; }
@@ -74,6 +74,14 @@ def settle(data: Path, shared: Path, topology: str, elsewhere: str) -> None:
            "RESTART": "after-failover", "ELSEWHERE": elsewhere}  # fmt: skip
     answer = subprocess.run(["sh", "-uc", ASKED, "sh", str(ROLE)], env=env, check=True, capture_output=True, text=True)
     assert answer.stderr == ""
+
+
+@pytest.mark.parametrize(("save", "noted", "added"), [('""', "no", True), ('""', "yes", False), ("3600 1", "no", False)])
+def test_a_node_that_starts_before_its_first_log_takes_snapshots(save: str, noted: str, added: bool, tmp_path: Path) -> None:
+    (tmp_path / "declared.conf").write_text(f"appendonly yes\nsave {save}\n")
+    (tmp_path / "server.conf").write_text(f"appendonly {noted}\n")
+    settle(tmp_path, tmp_path, "standalone", "")
+    assert ("save 60 1" in (tmp_path / "server.conf").read_text().splitlines()) is added
 
 
 @pytest.mark.parametrize("restored", [True, False])
