@@ -23,7 +23,7 @@ from topologies.stack.inventory import Access, parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.may_skip, pytest.mark.separate(seconds=100)]
 
-RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a", "0.3": "9b60d1d9", "0.4": "da0b7378"}
+RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a", "0.3": "9b60d1d9", "0.4": "da0b7378", "0.5": "b3c58c87"}
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 ARCHIVED = {"backup": {"point_in_time": True}, "memory": {"maxmemory": "256mb"}}
