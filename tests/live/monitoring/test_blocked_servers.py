@@ -111,6 +111,7 @@ def test_a_healthy_stack_is_watched_without_host_networking(stack: Stack) -> Non
             socket.create_connection((own, port), 5)
 
 
+@pytest.mark.release
 def test_a_leak_of_connections_hides_no_alert(stack: Stack, link: Link, receiver: WebServer) -> None:
     """Scripts have also made the server stop counting errors by kind."""
     link.ask_all([["EVAL", f"return redis.error_reply('E{number} x')", 0] for number in range(ERROR_KINDS)])
@@ -170,6 +171,7 @@ def test_a_changed_password_is_reported_and_up_sets_it_back(stack: Stack, link: 
     wait_until("all metrics", lambda: missing_nodes(stack), 2 * SCRAPE_SECONDS, 1)
 
 
+@pytest.mark.release
 def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, receiver: WebServer) -> None:
     link.ask("DEBUG", "POPULATE", 4000, "key", 200)
     link.ask("CONFIG", "SET", "rdbcompression", "no", *(word for pair in SLOW_LOADING.items() for word in pair))

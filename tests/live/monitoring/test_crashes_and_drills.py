@@ -23,7 +23,7 @@ from topologies.monitoring import image
 from topologies.monitoring.shared_container import ask
 from topologies.servers.node_connections import node_client
 
-pytestmark = [pytest.mark.full, pytest.mark.timed]
+pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.timed]
 
 ALERT_SECONDS = 240
 
@@ -54,7 +54,6 @@ def await_status(receiver: WebServer, status: str, *names: str) -> None:
     wait_until(f"alerts to be {status}", others, ALERT_SECONDS, 1)
 
 
-@pytest.mark.release
 def test_a_crash_that_the_failover_hides_is_reported_with_its_runbook(stack: Stack, receiver: WebServer) -> None:
     assert "RedisNodeCrashed" not in firing(stack.name)
     assert alerts_check(stack, "crash-process") == "RedisNodeCrashed fired in time"
@@ -64,7 +63,6 @@ def test_a_crash_that_the_failover_hides_is_reported_with_its_runbook(stack: Sta
     assert f'id="{url.fragment}"' in ask(url.path)
 
 
-@pytest.mark.release
 def test_a_primary_that_is_replaced_while_monitoring_still_reaches_it_is_reported(stack: Stack) -> None:
     assert alerts_check(stack, "isolate-primary") == "RedisFailover fired in time"
     assert command(stack, "kept", "list").code == 0, "the drill has removed the files with its own lost writes"
@@ -127,7 +125,6 @@ def test_a_sync_that_never_ends_and_a_receiver_that_refuses_the_alert_are_report
                 wait_until("the alerts", lambda: ", ".join(expected - firing(looping.name)), ALERT_SECONDS, 1)
 
 
-@pytest.mark.release
 def test_a_standby_that_hears_nothing_from_its_source_is_reported(tmp_path) -> None:
     build_image("monitoring")
     spec = {"topology": "standalone", "tls": "required"}
