@@ -114,16 +114,22 @@ cron() {
         sh -c "$(sed -n 's/^\* \* \* \* \* docker /docker /p' "$(dirname "$0")/../../docs/guide/hosts.md")"
 }
 
+empty_and_stop() {
+    local pid
+    on "$2" "$1" ps -aq | while read -r container; do on "$2" "$1" rm -f "$container" >/dev/null </dev/null; done || true
+    pid="$(cat "$2/h$1/pid")"
+    kill "$pid" 2>/dev/null || true
+    while kill -0 "$pid" 2>/dev/null; do sleep 0.3; done
+}
+
 down() {
     [ -f "$1/is-ours" ] || return 0
-    local i pid
+    local i
     for i in $(seq 9); do
         [ -f "$1/h$i/pid" ] || continue
-        on "$1" "$i" ps -aq | while read -r container; do on "$1" "$i" rm -f "$container" >/dev/null </dev/null; done || true
-        pid="$(cat "$1/h$i/pid")"
-        kill "$pid" 2>/dev/null || true
-        while kill -0 "$pid" 2>/dev/null; do sleep 0.3; done
+        empty_and_stop "$i" "$1" &
     done
+    wait
     for i in $(seq 9); do ip netns del "rt$ENVIRONMENT-h$i" 2>/dev/null || true; done
     ip link del "$BRIDGE" 2>/dev/null || true
     iptables -D FORWARD -i "$BRIDGE" -o "$BRIDGE" -j ACCEPT 2>/dev/null || true
