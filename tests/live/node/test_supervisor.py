@@ -25,9 +25,10 @@ from topologies.throwaway import stack as throwaway
 
 RELEASE_0_4 = "da0b7378"
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
-pytestmark = pytest.mark.parametrize(
-    "engine", [pytest.param(REDIS, id="redis"), pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)]
-)
+ON_VALKEY = pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)
+on_both_engines = pytest.mark.parametrize("engine", [pytest.param(REDIS, id="redis"), ON_VALKEY])
+in_release_on_redis = pytest.mark.parametrize("engine", [pytest.param(REDIS, id="redis", marks=pytest.mark.release), ON_VALKEY])
+"""For tests whose subject is the shell or an older script, and not the server's behaviour."""
 LOAD_SCRIPTS = "config=/config/$(uname -n) scripts=/config/scripts shared=/config/data; . $config/node.env; . $scripts/load.sh"
 KILL_LOOPS = """
 server=$(cat /proc/[0-9]*/stat 2>/dev/null | grep -m 1 -e '-server) ')
@@ -84,6 +85,7 @@ def named_by_sentinels(stack: Crashes) -> set[str]:
     }
 
 
+@on_both_engines
 @pytest.mark.release
 @pytest.mark.parametrize(("topology", "rounds"), [("replication", 8), ("sentinel", 2), ("cluster", 1)])
 def test_nodes_that_stop_at_once_start_again_with_one_primary(create, topology, rounds):
@@ -105,6 +107,7 @@ def test_nodes_that_stop_at_once_start_again_with_one_primary(create, topology, 
     stack.check()
 
 
+@on_both_engines
 @pytest.mark.release
 def test_a_leader_that_wakes_late_leaves_the_true_primary_alone(create):
     stack = create("sentinel")
@@ -135,6 +138,7 @@ def replication_id(info: str) -> str:
     return info.partition("master_replid:")[2][:40]
 
 
+@on_both_engines
 @pytest.mark.parametrize("tls", ["off", "preferred"])
 def test_a_change_is_never_sent_on_a_new_connection(create, tls):
     stack = create("replication", tls=tls)
@@ -148,6 +152,7 @@ def test_a_change_is_never_sent_on_a_new_connection(create, tls):
     assert stack.run(primary, script).split() == ["refused", "hz", "10", "failed", "hz", "14"]
 
 
+@on_both_engines
 @pytest.mark.timed
 def test_sentinels_with_a_hidden_epoch_vote_and_deaf_ones_are_not_delayed(create):
     stack = create("sentinel")
@@ -171,6 +176,7 @@ def test_sentinels_with_a_hidden_epoch_vote_and_deaf_ones_are_not_delayed(create
     assert stack.writer() != third
 
 
+@on_both_engines
 @pytest.mark.release
 def test_dead_watchers_come_back_and_a_segfault_leaves_no_core(create):
     stack = create("sentinel")
@@ -196,6 +202,7 @@ def await_watcher(stack: Crashes, name: str) -> None:
     wait_until("a sample and a review of the files", lambda: stack.run(name, script), 60, 0.5)
 
 
+@on_both_engines
 def test_a_spec_can_ask_for_core_dumps(create):
     stack = create("standalone", limits={"core_dumps": True})
     process = Path(f"/proc/{server_process(stack.stack, stack.writer())}")
@@ -204,7 +211,7 @@ def test_a_spec_can_ask_for_core_dumps(create):
     assert int((process / "coredump_filter").read_text(), 16)
 
 
-@pytest.mark.release
+@in_release_on_redis
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
 def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp_path_factory):
     image = held.enter_context(busybox_image(tmp_path_factory.mktemp("busybox"), **engine))
@@ -225,7 +232,7 @@ def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp
     assert [line for name in stack.nodes for line in log_of(stack, name).splitlines() if ".sh: " in line] == []
 
 
-@pytest.mark.release
+@in_release_on_redis
 @pytest.mark.parametrize("topology", ["replication", "sentinel", "cluster"])
 def test_running_nodes_of_0_4_get_the_current_supervisor(create, topology, tmp_path_factory, monkeypatch):
     folder = check_out(RELEASE_0_4, tmp_path_factory.mktemp("release")) / "topologies/node"
