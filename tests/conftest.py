@@ -8,13 +8,14 @@ import socket
 import subprocess
 import sys
 from collections.abc import Generator
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests import parts
-from tests.turns import take_turn
+from tests.turns import MONITORING, take_monitoring, take_turn
 from topologies.hosts.images.image_build import find_micromamba
 from topologies.spec.engine_candidates import BUILD_IMAGES, DEFAULT_ENGINES
 
@@ -69,6 +70,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker(pytest.mark.live)
         if TESTS / "drills" in item.path.parents:  # every drill judges times
             item.add_marker(pytest.mark.timed)
+        if MONITORING in item.path.parents:
+            item.add_marker(pytest.mark.monitored)
     is_full = config.getoption("--full")
     wanted = [item for item in items if applies(item) and (is_full or item.get_closest_marker("full") is None)]
     kept = set(parts.part_of(wanted, config.getoption("--part")))
@@ -108,14 +111,14 @@ def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: p
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    """Run a `timed` test alone on the machine, including the setup and teardown of its stack."""
+    """Let a `timed` or `monitored` test wait for its turn, which includes the setup and teardown of its stack."""
     if not is_live(item):
         return (yield)
-    turn = take_turn(alone=item.get_closest_marker("timed") is not None)
-    try:
+    with ExitStack() as turns:
+        if item.get_closest_marker("monitored"):
+            turns.callback(os.close, take_monitoring())
+        turns.callback(os.close, take_turn(alone=item.get_closest_marker("timed") is not None))
         return (yield)
-    finally:
-        os.close(turn)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -14,6 +14,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import groupby
 from pathlib import Path
 
@@ -47,11 +48,21 @@ def run_suite(steps: Sequence[Step], folder: Path, must_stop: Callable[[], bool]
                 results.record(step.name, result)
                 print(results.line(step.name), "" if result.outcome == PASSED else f"(see {step.log(folder)})", flush=True)
 
+    def work_beside_others(monitored: deque[Step], others: deque[Step], worker: int) -> None:
+        if worker == 0:  # they take turns, so a second worker would only wait
+            work(monitored, worker)
+        work(others, worker)
+
     pending = [step for step in steps if results.of(step.name).outcome == NOT_RUN]
     for is_alone, group in groupby(pending, lambda step: step.is_alone):
-        workers = 1 if is_alone else WORKERS
-        with ThreadPoolExecutor(workers) as pool:
-            list(pool.map(work, [deque(group)] * workers, range(workers)))
+        if is_alone:
+            work(deque(group), 0)
+            continue
+        side_by_side = list(group)
+        monitored = deque(step for step in side_by_side if step.is_monitored)
+        others = deque(step for step in side_by_side if not step.is_monitored)
+        with ThreadPoolExecutor(WORKERS) as pool:
+            list(pool.map(partial(work_beside_others, monitored, others), range(WORKERS)))
 
     print(f"\n{results.table([step.name for step in steps])}")
     outcomes = {results.of(step.name).outcome for step in steps}

@@ -26,6 +26,7 @@ class Step:
     name: str
     tests: tuple[str, ...] = ()
     is_alone: bool = True
+    is_monitored: bool = False
 
     def log(self, folder: Path) -> Path:
         return folder / (re.sub(r"\W+", "-", self.name).strip("-") + ".log")
@@ -43,6 +44,10 @@ class _Collector:
             self.groups[group_of(item)].append(item)
 
 
+def _has_marker(items: list[pytest.Item], marker: str) -> bool:
+    return any(item.get_closest_marker(marker) for item in items)
+
+
 def marked_steps() -> list[Step]:
     """The longest first, so that both workers end at about the same time."""
     collector = _Collector()
@@ -50,7 +55,7 @@ def marked_steps() -> list[Step]:
     if pytest.main(["--collect-only", "-qq", "--full", "-m", "release", *folders], [collector]) != pytest.ExitCode.OK:
         raise SystemExit("the tests of the release suite cannot be collected; see above")
     return [
-        Step(name, tuple(item.nodeid for item in items), any(item.get_closest_marker("timed") for item in items))
+        Step(name, tuple(item.nodeid for item in items), _has_marker(items, "timed"), _has_marker(items, "monitored"))
         for name, items in sorted(collector.groups.items(), key=lambda group: -sum(map(estimate, group[1])))
     ]
 

@@ -1,5 +1,7 @@
 """The release suite continues where it was stopped, and is green only when every step has run and passed."""
 
+import threading
+
 import pytest
 
 from tests.release import run
@@ -27,6 +29,22 @@ def test_a_stopped_suite_is_not_green_and_continues_with_the_interrupted_step(ra
     assert capsys.readouterr().out.endswith("1 passed, 0 failed, 3 not run\n")
     assert run.run_suite(STEPS, tmp_path, lambda: False) == ExitCode.OK
     assert sorted(ran) == ["a", "b", "b", "c", "d"]
+
+
+def test_steps_with_monitoring_go_to_one_worker_while_the_other_goes_on(tmp_path, monkeypatch):
+    ran, other_has_run = [], threading.Event()
+
+    def run_step(step, _folder, worker):
+        if step.is_monitored:
+            assert other_has_run.wait(10)
+        ran.append((step.name, worker))
+        other_has_run.set()
+        return Result(PASSED, 1.0)
+
+    monkeypatch.setattr(run, "run_step", run_step)
+    steps = [Step(name, is_alone=False, is_monitored=name != "other") for name in ("first", "second", "other")]
+    assert run.run_suite(steps, tmp_path, lambda: False) == ExitCode.OK
+    assert ran == [("other", 1), ("first", 0), ("second", 0)]
 
 
 def test_a_failed_step_gets_no_second_try_and_stops_no_other(ran, tmp_path):

@@ -9,7 +9,7 @@ from tests.live.harness import deployed_stack, module_stack
 from tests.live.monitored import SMALL, firing, query
 from tests.waiting import wait_until
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.monitored]
 
 SPEC = {**SMALL, "topology": "replication", "replicas": 1, "tls": "required", "endpoint": {}}
 

@@ -28,7 +28,7 @@ BACKUP_SECONDS = 120
 ALERT_SECONDS = 120
 BACK_SECONDS = 90
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.monitored]
 
 
 @pytest.fixture(scope="module")

@@ -23,7 +23,7 @@ from topologies.monitoring import image
 from topologies.monitoring.shared_container import ask
 from topologies.servers.node_connections import node_client
 
-pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.timed]
+pytestmark = [pytest.mark.full, pytest.mark.release]
 
 ALERT_SECONDS = 240
 

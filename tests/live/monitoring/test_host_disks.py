@@ -12,7 +12,7 @@ from tests.live.monitored import SCRAPE_SECONDS, firing, query
 from tests.live.receivers import WebServer, serving
 from tests.waiting import wait_until
 
-pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.timed]  # alone: it changes the shared container
+pytestmark = [pytest.mark.full, pytest.mark.release]
 
 ALERT_SECONDS = 120
 

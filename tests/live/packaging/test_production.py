@@ -14,7 +14,7 @@ from tests.live.receivers import WebServer, bridge_address, serving
 from tests.live.rest import USER, rest_server
 from tests.live.shown_output import examples_in, missing_lines
 
-pytestmark = pytest.mark.release
+pytestmark = [pytest.mark.release, pytest.mark.monitored]
 
 PAGE = ROOT / "docs" / "production.md"
 

@@ -17,7 +17,7 @@ from topologies.errors import ExitCode
 from topologies.promotion import FENCE_SECONDS
 from topologies.spec.engine_candidates import BUILD_IMAGES
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.monitored]
 
 ENGINE, OLDER_ENGINE = {"engine": {"version": "7.4"}}, {"engine": {"version": "7.0"}}
 SOURCE = {**COMMON, **ENGINE, "topology": "replication", "replicas": 1, "network": {"address": ADDRESSES["a"]}}
