@@ -1,5 +1,7 @@
 """Valkey ignores a replica for good if it has seen that node as an empty primary with a higher epoch. Convergence ends that."""
 
+import re
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -8,6 +10,7 @@ from tests.live.harness import engine
 from tests.live.sandboxes import running_stack
 from topologies.converge.converge import converge
 from topologies.health.observation import observe
+from topologies.servers.node_connections import Link
 
 pytestmark = pytest.mark.release
 
@@ -16,13 +19,19 @@ def test_the_primary_takes_a_higher_epoch(tmp_path):
     with running_stack("ignored", {"topology": "cluster", "engine": {"name": "valkey", "version": "9.1"}}, tmp_path) as stack:
         access = stack.access()
         seen = observe(access)
-        replica, highest = seen.of("node-1-2").cluster.my_id, seen.of("node-3-2").cluster.current_epoch
+        primary, replica = (seen.of(name).cluster.my_id for name in ("node-1-1", "node-1-2"))
+        highest = seen.of("node-3-2").cluster.current_epoch
+        with closing(Link(access, access.inventory.node("node-1-1"))) as link:
+            shard = link.ask("CLUSTER", "MYSHARDID")
         observer = stack.container("node-3-2")
         observer.stop()
         file = Path(engine().api.inspect_volume(access.inventory.node("node-3-2").volume)["Mountpoint"], "nodes.conf")
         lines = [line.split(" ") for line in file.read_text().splitlines()]
-        for words in (words for words in lines if words[0] == replica):
-            words[2:4], words[6] = ["master", "-"], str(highest)  # as if it had learned the replica's shard before its role
+        for words in lines:
+            if words[0] in (primary, replica):  # a node of a new cluster may not have learned their shard yet
+                words[1] = re.sub(r"shard-id=\w+", f"shard-id={shard}", words[1])
+            if words[0] == replica:  # as if it had learned the replica's shard before its role
+                words[2:4], words[6] = ["master", "-"], str(highest)
         file.write_text("".join(" ".join(words) + "\n" for words in lines))
         observer.start()
 
