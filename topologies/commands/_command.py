@@ -8,14 +8,13 @@ import gc
 import json
 import logging
 import os
-import signal
 import sys
 import traceback
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict
 from functools import partial
 from pathlib import Path
-from types import FrameType
 from typing import Annotated, Any, NoReturn
 
 import typer
@@ -24,9 +23,9 @@ from topologies.commands._log import add_verbose_option, log_file, masked, set_v
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
+from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.commands._vocabulary import hide_former_spellings
 from topologies.errors import ExitCode, ToolkitError
-from topologies.hangup import leave_terminal
 from topologies.hosts.docker_context import use_docker_context
 from topologies.next_steps import advice_in
 from topologies.paths import state_folder
@@ -121,34 +120,30 @@ def advice_as_json(texts: Iterable[str]) -> list[dict[str, Any]]:
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
     """Run a script's function, or an app with several commands, and end the process with its exit code."""
+    end_at_once_on_signals()
     tolerate_any_locale()
     start_log(state_folder() / "log" / "redis-topologies.log", sys.argv[1:])
     use_docker_context()
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is not signal.SIG_IGN:  # respect `nohup`
-            signal.signal(number, _interrupt)
-    code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name)
+    code = exit_code(command, sys.argv[1:], Path(sys.argv[0]).name, interruptible)
     log.info("exit code %d", code)
     gc.freeze()  # skip garbage collection at exit, which takes a quarter as long as the imports
     raise SystemExit(code)
 
 
-def _interrupt(number: int, _frame: FrameType | None) -> None:
-    """SIGTERM and a closed terminal end a script like Ctrl-C, so that it cleans up."""
-    if number == signal.SIGHUP:
-        signal.signal(number, signal.SIG_IGN)  # SIGHUP comes twice: from the shell, and when the shell exits
-        leave_terminal()
-    raise KeyboardInterrupt
-
-
-def exit_code(command: Callable[..., Any] | typer.Typer, arguments: Sequence[str], name: str = "script") -> int:
-    """Run a command; returns its exit code, and prints one message to stderr after an error."""
+def exit_code(
+    command: Callable[..., Any] | typer.Typer,
+    arguments: Sequence[str],
+    name: str = "script",
+    around: Callable[[], AbstractContextManager[None]] = nullcontext,
+) -> int:
+    """Run a command within `around`; returns its exit code, and prints one message to stderr after an error."""
     set_verbose(False)
     _locating_options.clear()
     report = partial(_report, as_json="--json" in arguments or bool(os.environ.get(JSON_ERRORS)))
     try:
-        ended = _invoke(_app(command), arguments, name)
-        sys.stdout.flush()
+        with around():
+            ended = _invoke(_app(command), arguments, name)
+            sys.stdout.flush()
     except ToolkitError as error:
         log.error("%s: %s", type(error).__name__, error)
         return report(str(error), error.exit_code)
