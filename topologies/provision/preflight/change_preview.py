@@ -13,6 +13,7 @@ from topologies.converge.leaving_nodes import departure, quorum_problems, takes_
 from topologies.converge.parameters import databases_problem, memory_problem
 from topologies.converge.restart_order import data_loss
 from topologies.errors import CheckFailed, Unreachable
+from topologies.health.lost_shards import lost_shards
 from topologies.health.observation import Observation, look
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.volume_files import any_image, read_file
@@ -25,6 +26,7 @@ from topologies.reshard.cost import Headroom
 from topologies.reshard.description import consequences, headline, move_lines
 from topologies.reshard.proposal import Unfinished, propose
 from topologies.servers.node_connections import Fleet
+from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Credentials, Inventory, NodeEntry
 
 EMPTY_NODE_BYTES = 4_000_000
@@ -55,6 +57,9 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
         observation = look(fleet, present)
         if refusal := index_problem(fleet, plan, change):
             return ChangePreview(problems=(refusal,))
+    if present.topology == "cluster" and has_consent(plan.stack) and lost_shards(observation, present):
+        # Only the update can give the lost slots an owner. It repeats the checks below before a slot moves or a node leaves.
+        return ChangePreview((*_nodes_changed(change), "what moves is decided after the lost data is given up"))
     preview = preview_nodes(plan, change, observation)
     if not observation.answering or preview.problems or not moves_slots(plan, change, observation):
         return preview
