@@ -57,6 +57,27 @@ def test_a_lost_shard_is_restored_even_after_up(make, spec, option):
     stack.script("status").ok()
 
 
+@pytest.mark.parametrize(
+    ("spec", "change", "comes_back_blank", "nodes"),
+    [
+        pytest.param({**CLUSTER, "shards": 4, "replicas": 0}, "shards=3", False, 3, id="cluster-removed"),
+        pytest.param({"topology": "replication", "replicas": 2}, "replicas=1", True, 2, id="replication-blank"),
+    ],
+)
+def test_the_loss_can_be_accepted_while_nodes_are_to_leave(make, spec, change, comes_back_blank, nodes):
+    stack = make(spec)
+    fill(stack.access(), "before")
+    stack.script("backup", "create", "--no-digest").ok()
+    lose(stack, 1)
+    if comes_back_blank:
+        stack.script("up").failed(ExitCode.MISSED).says("no copy of the data")
+    stack.script("up", "--set", change).failed()
+    stack.script("status").failed().says(f"up --stack {stack.name} --accept-loss")
+    stack.script("up", "--accept-loss").ok().says("these nodes start empty")
+    assert len(stack.access().inventory.data_nodes) == nodes
+    stack.script("status").ok()
+
+
 def test_with_consent_a_restore_replaces_damaged_files_that_keep_a_node_from_starting(start):
     stack = start({"topology": "standalone"})
     ledger = fill(stack.access(), "before")

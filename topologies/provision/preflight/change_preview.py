@@ -13,7 +13,7 @@ from topologies.converge.leaving_nodes import departure, quorum_problems, takes_
 from topologies.converge.parameters import databases_problem, memory_problem
 from topologies.converge.restart_order import data_loss
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.lost_shards import lost_shards
+from topologies.health.lost_shards import lost_shards, nodes_without_volume
 from topologies.health.observation import Observation, look
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.volume_files import any_image, read_file
@@ -57,8 +57,8 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
         observation = look(fleet, present)
         if refusal := index_problem(fleet, plan, change):
             return ChangePreview(problems=(refusal,))
-    if present.topology == "cluster" and has_consent(plan.stack) and lost_shards(observation, present):
-        # Only the update can give the lost slots an owner. It repeats the checks below before a slot moves or a node leaves.
+    if has_consent(plan.stack) and _has_lost_shards(client, state, plan, change):
+        # Only the update can give a lost shard a primary. It repeats the checks below before a slot moves or a node leaves.
         return ChangePreview((*_nodes_changed(change), "what moves is decided after the lost data is given up"))
     preview = preview_nodes(plan, change, observation)
     if not observation.answering or preview.problems or not moves_slots(plan, change, observation):
@@ -71,6 +71,17 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
     drained = without_slots(observation, departure(observation, declared, leaving), leaving)
     lines, problems = _slot_moves(access, drained, new_primaries)
     return ChangePreview((*preview.lines, *lines), problems, preview.losses)
+
+
+def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan, change: ShapeChange) -> bool:
+    """Whether a shard has no copy left. Joining nodes count too, because a node that was removed joins like a new one."""
+    nodes = with_extra_nodes(_declared(plan), (*change.leaving, *change.temporary))
+    access = _access(client, state, plan, nodes)
+    if access is None:
+        return False
+    with Fleet(access) as fleet:
+        observation = look(fleet, nodes)
+    return bool(lost_shards(observation, nodes, nodes_without_volume(observation, nodes)))
 
 
 def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | None:
