@@ -93,6 +93,7 @@ def _change_topology(access: Access, change: Change, report: Report, check: Chec
     everyone = access.model_copy(update={"inventory": with_extra_nodes(target, change.leaving)})
     with Fleet(everyone) as fleet:
         observation = look(fleet, everyone.inventory)
+        check(observation, everyone.inventory)  # a lost shard may be one that leaves, and its blank nodes are dropped below
         _stop_watching(fleet, change.sentinels, report)
     if change.accept_loss:
         present = tuple(node for node in change.data_nodes if not takes_no_part(observation.of(node.name)))

@@ -58,17 +58,18 @@ def test_a_lost_shard_is_restored_even_after_up(make, spec, option):
 
 
 @pytest.mark.parametrize(
-    ("spec", "change", "comes_back_blank", "nodes"),
+    ("spec", "change", "shard", "comes_back_blank", "nodes"),
     [
-        pytest.param({**CLUSTER, "shards": 4, "replicas": 0}, "shards=3", False, 3, id="cluster-removed"),
-        pytest.param({"topology": "replication", "replicas": 2}, "replicas=1", True, 2, id="replication-blank"),
+        pytest.param({**CLUSTER, "shards": 4, "replicas": 0}, "shards=3", 1, False, 3, id="removed-shard-stays"),
+        pytest.param({**CLUSTER, "shards": 4, "replicas": 0}, "shards=3", 4, True, 3, id="blank-shard-leaves"),
+        pytest.param({"topology": "replication", "replicas": 2}, "replicas=1", 1, True, 2, id="blank-replication"),
     ],
 )
-def test_the_loss_can_be_accepted_while_nodes_are_to_leave(make, spec, change, comes_back_blank, nodes):
+def test_the_loss_can_be_accepted_while_nodes_are_to_leave(make, spec, change, shard, comes_back_blank, nodes):
     stack = make(spec)
     fill(stack.access(), "before")
     stack.script("backup", "create", "--no-digest").ok()
-    lose(stack, 1)
+    lose(stack, shard)
     if comes_back_blank:
         stack.script("up").failed(ExitCode.MISSED).says("no copy of the data")
     stack.script("up", "--set", change).failed()
