@@ -35,6 +35,7 @@ from topologies.converge.leaving_nodes import (
 from topologies.converge.logins import restore_logins_and_addresses
 from topologies.converge.lost_data import DataLost, refuse_lost_data, start_empty
 from topologies.converge.parameters import apply_parameters
+from topologies.converge.silent_nodes import SilentNodes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
 from topologies.progress import Report
@@ -89,7 +90,7 @@ def _reshape(access: Access, change: Change, report: Report, check: Check) -> Co
 def _change_topology(access: Access, change: Change, report: Report, check: Check) -> None:
     target = access.inventory
     if change.sentinels and not change.accept_loss:
-        _await_staying(access)
+        _await_staying(access, report)
     everyone = access.model_copy(update={"inventory": with_extra_nodes(target, change.leaving)})
     with Fleet(everyone) as fleet:
         observation = look(fleet, everyone.inventory)
@@ -126,13 +127,14 @@ def _change_topology(access: Access, change: Change, report: Report, check: Chec
 # Sentinels
 
 
-def _await_staying(access: Access) -> None:
+def _await_staying(access: Access, report: Report) -> None:
     """Wait until all data nodes that stay answer; until then the sentinels are still needed.
 
-    Raises Unreachable after the time that a stack has to reach its shape.
+    Raises Unreachable after the time that a stack has to reach its shape, and CheckFailed for a node that cannot start.
     """
     inventory = access.inventory
     wait = Wait("the data nodes to answer", default_seconds(inventory), POLL_SECONDS)
+    silent_nodes = SilentNodes(inventory, report)
     with Fleet(access, inventory.data_nodes) as fleet:
         while True:
             observation = look(fleet, inventory)
@@ -140,6 +142,8 @@ def _await_staying(access: Access) -> None:
             silent = [node for node in observation.nodes if not node.reachable]
             if not silent:
                 return
+            if failed := silent_nodes.check(observation):
+                raise CheckFailed(f"stack {inventory.stack} keeps its sentinels, which go on watching, because {failed}")
             if not wait.pause(silent[0].problem):
                 raise Unreachable(
                     f"stack {inventory.stack} keeps its sentinels, which go on watching, because {silent[0].problem}; bring "

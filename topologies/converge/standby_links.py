@@ -6,17 +6,19 @@ from pathlib import Path
 
 from topologies.converge.replication import decide_replication
 from topologies.converge.restart_order import is_copying
+from topologies.converge.silent_nodes import SilentNodes
 from topologies.converge.standby_roles import demote, is_blank, out_of_standby, send
 from topologies.converge.wait_until_settled import COPY_SECONDS
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
-from topologies.health.observation import Observation, look, observe
+from topologies.health.observation import PLACEHOLDER, Observation, look, observe
+from topologies.hosts.node_containers import DATA, Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
 from topologies.stack.consent import consent_command
 from topologies.stack.find_project import find_project
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, Inventory
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import REFUSALS, recorded_site
 from topologies.standby.site import Site, answering, foreign_source, other_site
@@ -26,6 +28,7 @@ from topologies.waiting import Wait, wait_until
 
 LINK_SECONDS = 30.0
 POLL_SECONDS = 0.5
+FOLLOW_NOBODY = f"echo 'replicaof {PLACEHOLDER[0]} {PLACEHOLDER[1]}' >> {DATA}/server.conf"
 
 log = logging.getLogger(__name__)
 
@@ -86,12 +89,7 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
     except ToolkitError as error:  # `update_standby` warns the user
         log.info("whether another site has taken over is unknown: %s", error)
         return
-
-    def absent() -> str:
-        return ", ".join(node.name for node in look(fleet, inventory).nodes if not node.reachable or node.loading)
-
-    remedy = f"run `redis-topologies up --stack {site.name}` again"
-    wait_until(f"all nodes of {site.name}", absent, LINK_SECONDS, POLL_SECONDS, remedy=remedy)
+    _await_all_nodes(fleet, inventory, report)
     observation = look(fleet, inventory)
     if is_blank(observation) or (both := _replacement(site, observation)) is None:  # a late node may have a later record
         return
@@ -101,6 +99,31 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
     other = other_site(access, site.read(answering(observation)))
     give_way(site, answering(observation), has_other_data=other is not None and _keys(observe(other.access)) > 0)
     demote(fleet, access, observation)
+
+
+def _await_all_nodes(fleet: Fleet, inventory: Inventory, report: Report) -> None:
+    """Wait until all nodes of a replaced site answer. Raises CheckFailed when one cannot start, or the time is over.
+
+    A former primary may be waiting for a successor, which sentinels cannot promote while the site is paused. It is restarted as
+    a replica of nobody, from which no node can copy, so that each keeps its data.
+    """
+    containers, silent_nodes = Containers(inventory), SilentNodes(inventory, report)
+    restarted: list[str] = []
+
+    def absent() -> str:
+        observation = look(fleet, inventory)
+        if failed := silent_nodes.check(observation, ignored=restarted):
+            others = (node for node in inventory.data_nodes if node.name not in restarted)
+            if (waiting := next(filter(containers.waits_for_a_person, others), None)) is None:
+                raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}")
+            report(f"{waiting.name} waits for a successor, but the other site has taken over: it starts as a replica")
+            containers.run(waiting, FOLLOW_NOBODY)
+            containers.restart(waiting)
+            restarted.append(waiting.name)
+        return ", ".join(node.name for node in observation.nodes if not node.reachable or node.loading)
+
+    remedy = f"run `redis-topologies up --stack {inventory.stack}` again"
+    wait_until(f"all nodes of {inventory.stack}", absent, LINK_SECONDS, POLL_SECONDS, remedy=remedy)
 
 
 def give_way(site: Site, names: Collection[str], has_other_data: bool) -> None:

@@ -202,10 +202,14 @@ class Containers:
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS
-            waits = state["Status"] == "running" and WAITS_FOR_A_PERSON in self._log(node, 1)
-            if failed or waits or state["Status"] == "exited":
+            if failed or state["Status"] == "exited" or self.waits_for_a_person(node):
                 return f"{node.name} does not start: {self.last_words(node)}"
         return None
+
+    def waits_for_a_person(self, node: NodeEntry) -> bool:
+        """Whether a former primary starts no server, because a replica may have newer data and nobody has promoted it."""
+        found = self.inspect(node)
+        return found is not None and found["State"]["Status"] == "running" and WAITS_FOR_A_PERSON in self._log(node, 1)
 
     def last_words(self, node: NodeEntry) -> str:
         """The state of the container and the end of its log, for an error message."""

@@ -230,7 +230,7 @@ def _connection_problem(where: str, container: str, error: str) -> ToolkitError:
         reason = error.partition("certificate verify failed: ")[2].partition(" (_ssl")[0]
         return NotOurs(f"{where} has no valid certificate: {reason or error}; another server answers there, or it has expired")
     if "refused" in error:
-        return Unreachable(f"nothing listens for {where}; container {container} is not running")
+        return Unreachable(f"nothing listens for {where}; container {container} runs no server")
     if "closed" in error or "reset" in error:
         return Unreachable(f"{where} closed the connection; the server in {container} is not running")
     return Unreachable(f"{where} is not reachable: {error}")

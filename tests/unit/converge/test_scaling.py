@@ -7,7 +7,7 @@ import pytest
 from tests.unit.observations import inventory_of, observed, replicated, silent
 from topologies.converge import scaling
 from topologies.converge.leaving_nodes import Change
-from topologies.errors import Unreachable
+from topologies.errors import CheckFailed, Unreachable
 from topologies.stack.inventory import Access, Credentials
 
 SENTINEL, REPLICATION = inventory_of("sentinel"), inventory_of("replication")
@@ -25,6 +25,14 @@ def test_sentinels_do_not_stop_watching_while_a_node_that_stays_is_down(monkeypa
     with pytest.raises(Unreachable, match="keeps its sentinels, which go on watching, because nothing listens for node-2"):
         scaling.reshape(Access(inventory=REPLICATION, credentials=PASSWORDS), change)
     assert told == []
+
+
+def test_the_wait_for_a_node_that_stays_ends_when_it_cannot_start(monkeypatch: pytest.MonkeyPatch) -> None:
+    states = replicated(REPLICATION) | {"node-2": silent("node-2")}
+    monkeypatch.setattr(scaling, "look", lambda *_: observed(REPLICATION, states))
+    monkeypatch.setattr(scaling.SilentNodes, "check", lambda *_: "node-2 does not start: it waits for a decision")
+    with pytest.raises(CheckFailed, match="node-2 does not start: it waits for a decision"):
+        scaling.reshape(Access(inventory=REPLICATION, credentials=PASSWORDS), Change(leaving=SENTINEL.sentinels))
 
 
 @pytest.mark.parametrize("accepts_loss", [False, True])
@@ -51,5 +59,5 @@ def test_a_primary_that_leaves_and_does_not_answer_still_counts(accepts_loss: bo
 def test_they_are_waited_for_only_as_long_as_a_node_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
     looks = [replicated(REPLICATION) | {"node-2": silent("node-2")}, replicated(REPLICATION)]
     monkeypatch.setattr(scaling, "look", lambda *_: observed(REPLICATION, looks.pop(0)))
-    scaling._await_staying(Access(inventory=REPLICATION, credentials=PASSWORDS))
+    scaling._await_staying(Access(inventory=REPLICATION, credentials=PASSWORDS), print)
     assert looks == []
