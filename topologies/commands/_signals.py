@@ -4,6 +4,8 @@ Python raises KeyboardInterrupt at any line, so it is allowed only while the cal
 """
 
 import signal
+import sys
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
@@ -11,6 +13,7 @@ from types import FrameType
 from topologies.hangup import leave_terminal
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+FINALIZER_SECONDS = 0.01
 
 
 def end_at_once_on_signals() -> None:
@@ -22,6 +25,7 @@ def end_at_once_on_signals() -> None:
 def interruptible() -> Iterator[None]:
     """Within the block, a signal raises KeyboardInterrupt, so that the command cleans up. Afterwards, it raises nothing."""
     try:
+        sys.unraisablehook = _repeat_lost_interrupt
         _handle(signal.default_int_handler, signal.SIGINT)
         _handle(_interrupt, signal.SIGTERM, signal.SIGHUP)
         yield
@@ -39,6 +43,14 @@ def _interrupt(number: int, _frame: FrameType | None) -> None:
     if number == signal.SIGHUP:
         _hang_up()
     raise KeyboardInterrupt
+
+
+def _repeat_lost_interrupt(lost: "sys.UnraisableHookArgs") -> None:
+    """Python prints and drops what a finalizer raises. So an interrupt that has hit one is sent again when that has ended."""
+    if issubclass(lost.exc_type, KeyboardInterrupt):
+        threading.Timer(FINALIZER_SECONDS, signal.pthread_kill, (threading.get_ident(), signal.SIGTERM)).start()
+    else:
+        sys.__unraisablehook__(lost)
 
 
 def _let_finish(number: int, _frame: FrameType | None) -> None:

@@ -1,4 +1,4 @@
-"""A signal just before or after a command's work causes no traceback, and does not change what the command reports."""
+"""A signal causes no traceback at any moment. During a command's work it is never lost, and afterwards it changes nothing."""
 
 import os
 import signal
@@ -11,7 +11,7 @@ from topologies.errors import ExitCode
 from topologies.paths import PROJECT_FOLDER
 
 SCRIPT = """
-import atexit, signal, sys
+import atexit, signal, sys, time, weakref
 from topologies.commands import _command
 from topologies.errors import Unreachable
 
@@ -39,6 +39,9 @@ def clean_up():
 
 def refuse():
     atexit.register(clean_up)
+    if moment == "finalizer":
+        weakref.finalize(lambda: None, send)
+        time.sleep(20)
     raise Unreachable("nobody answers")
 
 
@@ -66,6 +69,13 @@ def test_a_command_that_has_ended_still_reports_its_outcome_and_cleans_up(moment
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
 def test_a_second_signal_ends_a_process_that_does_not_exit(number):
     assert signalled("exit", number, number) == (-number, "nobody answers\n", "")
+
+
+@each_signal
+def test_a_signal_that_arrives_in_a_finalizer_still_interrupts_the_command(number):
+    code, errors, output = signalled("finalizer", number)
+    assert (code, output) == (ExitCode.INTERRUPTED, "cleaned up\n")
+    assert "Traceback" not in errors
 
 
 def test_a_command_that_has_not_begun_ends_without_a_word():
