@@ -24,7 +24,7 @@ from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
 from topologies.standby.compatibility import require_compatible
-from topologies.standby.record import Record, best_copy, recorded_site
+from topologies.standby.record import Record, best_copy, knowing_last_promotion, recorded_site
 from topologies.standby.site import Site, answering, foreign_source, is_other_site_up, other_site
 from topologies.standby.source import Source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of, forced
@@ -212,7 +212,7 @@ def promote(access: Access, report: Report) -> Promoted:
                 give_way(other, old.nodes, has_other_data=new.before.of(new.primary).keys > 0)
             primary = new.primary or access.inventory.published_primary or new.nodes[0]
             with _without_followers(new):
-                pause_seconds = _swap(new, old, primary)
+                pause_seconds = _swap(new, old, primary, theirs)
             report(f"{primary} of stack {new.name} is primary, and {old.name} refuses writes")
             new.site.forget(new.nodes, "forced", "fence", "state")
             other.follower(old.nodes, "start")
@@ -284,7 +284,7 @@ def _without_followers(side: _Side) -> Iterator[None]:
         raise
 
 
-def _swap(new: _Side, old: _Side, primary: str) -> float | None:
+def _swap(new: _Side, old: _Side, primary: str, theirs: Mapping[str, Record]) -> float | None:
     """Move the writes to `new`. Returns the pause in seconds, or None if an earlier run had stopped the writes."""
     if new.primary:
         _refuse_writes(old)
@@ -302,13 +302,12 @@ def _swap(new: _Side, old: _Side, primary: str) -> float | None:
             _refuse_writes(old)
     else:
         _refuse_writes(old)
-    for name in old.nodes:  # only these offsets are final: a pause can expire
-        if name == old.primary or not old.primary:
-            remedy = (
-                f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`, "
-                f"if need be with {forced(old.name)}"
-            )
-            _catch_up(successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, remedy)
+    remedy = (
+        f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`, "
+        f"if need be with {forced(old.name)}"
+    )
+    for name in [old.primary] if old.primary else knowing_last_promotion(theirs):  # final offsets: a pause can expire
+        _catch_up(successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, remedy)
     _take_writes(new, primary)
     return began and time.monotonic() - began
 

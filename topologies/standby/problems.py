@@ -1,4 +1,4 @@
-"""What `status` says about the other site: why a standby refuses to follow it, and whether both have a primary."""
+"""What `status` says about the other site: why a standby does not follow it, and whether both have a primary."""
 
 from dataclasses import replace
 
@@ -12,7 +12,7 @@ from topologies.stack.inventory import Access
 from topologies.standby.record import REFUSALS, Record
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
-from topologies.standby.two_primaries import compare_sites, forced
+from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites, forced
 
 BOTH_SITES = "both_sites_writable"
 """A kind of problem; part of the `--json` output."""
@@ -24,7 +24,8 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
     try:
         records = Site(access).read(answering(observation))
         if observation.is_standby:
-            return _with_refusals(judged, records)
+            judged = _with_refusals(judged, records)
+            return _with_half_promotion(judged, access, observation, records)
         if source := foreign_source(access):
             return _with_former_source(judged, source) if has_primary else judged
         if (other := other_site(access, records)) is None:
@@ -35,6 +36,27 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
     except ToolkitError as error:
         return replace(judged, warnings=(*judged.warnings, f"whether another site follows is unknown: {error}"))
     return _with_standby(judged, there)
+
+
+def _with_half_promotion(
+    judged: StackVerdict, access: Access, observation: Observation, records: dict[str, Record]
+) -> StackVerdict:
+    """If a promotion has stopped after the old site gave up the writes, advise finishing it. Raises ToolkitError."""
+    if not any(link_problems(observation)) or not _is_whole_standby(observation):
+        return judged
+    other = other_site(access, records)
+    if other is None or not _is_whole_standby(there := observe(other.access)):
+        return judged
+    stack, theirs = observation.stack, other.read(answering(there))
+    if (promoted := TwoPrimaries(stack, other.name, claim_of(records, other.name), claim_of(theirs, stack)).latest) is None:
+        return judged
+    text = f"neither site takes writes, because the promotion of {promoted} has not ended"
+    half = PlainProblem(STANDBY_LINK, tuple(records), text, remedy=f"redis-topologies promote --stack {promoted}")
+    return replace(judged, problems=(half, *(problem for problem in judged.problems if problem.kind != STANDBY_LINK)))
+
+
+def _is_whole_standby(site: Observation) -> bool:
+    return all(node.reachable and (node.sentinel or node.is_standby) for node in site.nodes)
 
 
 def _may_have_data(site: Observation) -> bool:

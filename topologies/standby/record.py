@@ -56,6 +56,12 @@ def recorded_site(records: Mapping[str, Record]) -> str | None:
     return next((record.other_site for record in records.values() if record.other_site), None)
 
 
+def knowing_last_promotion(records: Mapping[str, Record]) -> list[str]:
+    """The nodes that have recorded the last promotion of their site. Any other has files from before it, so it took no writes."""
+    latest = max(record.promoted_at for record in records.values())
+    return [name for name, record in records.items() if record.promoted_at == latest]
+
+
 def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:
     """The node to promote without the other site; None when none has a whole copy.
 

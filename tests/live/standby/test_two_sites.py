@@ -27,7 +27,7 @@ from tests.live.two_sites import (
 )
 from tests.waiting import wait_until
 from topologies.converge.hand_back import sole_primary
-from topologies.converge.standby_roles import into_standby, send, stop_watching
+from topologies.converge.standby_roles import demote, into_standby, send, stop_watching
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
 from topologies.monitoring.kept_connection import Server
@@ -212,6 +212,21 @@ def test_an_interrupted_promotion_is_finished_and_up_keeps_the_swapped_roles(sit
     address, password = source.inventory.endpoints[0].reach("read"), source.credentials.password("app")
     with open_client(address, "app", password, ca=source.inventory.ca, decode_responses=True) as client:
         assert missing_in(client, ledger) == []
+    promote(sites.source)
+
+
+def test_status_names_the_promotion_that_has_left_both_sites_without_writes(sites):
+    source = sites.source.access()
+    ledger = fill(source, "half", 100)
+    sites.docker(sites.standby, "exec", "node-1", "sh", "-c", f"echo {int(time.time()) + 1} > /data/site/promoted")
+    with Fleet(source) as fleet:
+        demote(fleet, source, observe(source))
+    for stack in (sites.source, sites.standby):
+        wait_for_status(stack, "neither site takes writes")
+        advice = json.loads(stack.script("status", "--json").failed().output)["advice"]
+        assert advice == [{"command": f"redis-topologies promote --stack {sites.standby.name}", "gives_up_data": False}]
+    promote(sites.standby)
+    assert lost(sites.standby.access(), ledger) == []
     promote(sites.source)
 
 

@@ -20,7 +20,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.standby import StandbyOf
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.problems import copy_elsewhere
-from topologies.standby.record import Record, best_copy, parse_record
+from topologies.standby.record import Record, best_copy, knowing_last_promotion, parse_record
 from topologies.standby.source import read_source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.throwaway.isolation import isolated
@@ -143,6 +143,12 @@ def test_the_best_copy_is_promoted(node, record, expected):
 
 def test_a_standby_that_never_copied_anything_is_not_promoted():
     assert best_copy(site(*(follower(name, keys=0) for name in NAMES)), dict.fromkeys(NAMES, Record()), None) is None
+
+
+@pytest.mark.parametrize(("times", "expected"), [((0, 7, 7), NAMES[1:]), ((7, 7, 7), NAMES), ((0, 0, 0), NAMES)])
+def test_only_a_node_with_files_from_before_the_last_promotion_need_not_be_caught_up_with(times, expected):
+    records = {name: Record(promoted_at=time) for name, time in zip(NAMES, times, strict=True)}
+    assert knowing_last_promotion(records) == list(expected)
 
 
 def test_a_half_written_state_counts_as_unknown():
