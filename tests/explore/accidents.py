@@ -58,7 +58,9 @@ class Accidents:
             "fill-disk": self._fill_disk, "fill-memory": self._fill_memory,
         }  # fmt: skip
         actions[accident.kind](site, nodes)
-        after = self._application.copies(dead=[node.container for node in nodes if accident.kind in DEADLY])
+        dead = nodes if accident.kind in DEADLY else []
+        doomed = self._unable_to_save_a_failure(site) if accident.kind in (*DEADLY, "hang") else []
+        after = self._application.copies(dead=[node.container for node in (*dead, *doomed)])
         if accident.kind in BACK_AT_ONCE:
             _on_all(site, nodes, Container.start)
         else:
@@ -85,6 +87,11 @@ class Accidents:
         for site in self._sites.all if self._has_fillers else ():
             for keys in ask_each(site, [node.name for node in site.primaries()], "KEYS", "filler:*").values():
                 self._application.offer([("UNLINK", key) for key in keys])
+
+    def _unable_to_save_a_failure(self, site: Site) -> list[NodeEntry]:
+        """A server in a cluster exits when it cannot write that another one has failed (docs/limits.md)."""
+        inventory = site.known.inventory
+        return [node for node in inventory.data_nodes if inventory.cluster and node.volume in self._full_disks]
 
     def _victims(self, target: str) -> tuple[Site, Sequence[NodeEntry]]:
         """Accidents hit the first shard, which is the one that commands change."""
