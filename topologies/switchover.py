@@ -8,7 +8,8 @@ is confirmed. In a cluster the server does this itself (CLUSTER FAILOVER), but i
 import logging
 import math
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import TYPE_CHECKING
@@ -21,10 +22,10 @@ from topologies.health.shards import live_shard_of, live_shards
 from topologies.health.slots import cluster_slots
 from topologies.progress import Report
 from topologies.servers.elections import election_seconds, has_recent_election
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import Replication, Reply, items, sentinel_entry
 from topologies.servers.replies import role as parse_role
-from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
+from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.waiting import Wait, wait_until
 
 if TYPE_CHECKING:
@@ -281,6 +282,10 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
     link = fleet.links[switch.to.name]
     old, planned = switch.old, not switch.takeover
     others = [node for node in inventory.data_nodes if node != old]
+
+    def has_new_primary() -> bool:
+        return any(_is_primary(fleet, node) for node in others)
+
     if switch.named:
         link.ask("CONFIG", "SET", "replica-priority", PREFERRED)
     try:
@@ -291,8 +296,11 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
             _await_good_moment(fleet, asked[:1], settings.service)
             _pause_writes(fleet, old, int(CONFIRM_SECONDS * 1000))
             _await_in_sync(fleet, old, [node for node in others if _follows(fleet, node, old)])
-        _ask_one_sentinel(fleet, settings.service, asked)
-        _await(lambda: any(_is_primary(fleet, node) for node in others), CONFIRM_SECONDS, "a new primary")
+        if old is None:
+            _fail_over_without_primary(fleet, settings, asked, has_new_primary)
+        else:
+            _ask_one_sentinel(fleet, settings.service, asked)
+            _await(has_new_primary, CONFIRM_SECONDS, "a new primary")
         new = next(node for node in others if _is_primary(fleet, node))
         if old is not None:
             _release_endpoints(fleet, inventory, switch, new)
@@ -306,6 +314,41 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         if switch.named:
             is_still_stale = switch.stale is not None and not _is_primary(fleet, switch.to)
             link.ask("CONFIG", "SET", "replica-priority", BARRED if is_still_stale else ORDINARY)
+
+
+def _fail_over_without_primary(
+    fleet: Fleet, settings: SentinelSettings, asked: Sequence[NodeEntry], has_new_primary: Callable[[], bool]
+) -> None:
+    """The sentinels have been trying by themselves. So an attempt that is running may fail, and they may refuse every replica."""
+    with ExitStack() as meanwhile:
+
+        def has_accepted() -> bool:
+            try:
+                return _ask_one_sentinel(fleet, settings.service, asked)
+            except CheckFailed as error:
+                if "NOGOODSLAVE" not in str(error):
+                    raise
+            meanwhile.enter_context(_accepting_long_outages(fleet.links[asked[0].name], settings))
+            return _ask_one_sentinel(fleet, settings.service, asked[:1])
+
+        _await(lambda: has_new_primary() or has_accepted(), CONFIRM_SECONDS, "the end of the sentinels' own attempt")
+        _await(has_new_primary, CONFIRM_SECONDS, "a new primary")
+
+
+@contextmanager
+def _accepting_long_outages(sentinel: Link, settings: SentinelSettings) -> Iterator[None]:
+    """Raise a sentinel's down-after for a while, so that it promotes a replica whose primary was lost before it could notice.
+
+    It passes over a replica whose link had been down for ten times that setting by then. A restart or `up` sets it back too.
+    """
+    replicas = map(sentinel_entry, items(sentinel.ask("SENTINEL", "REPLICAS", settings.service)))
+    outage_ms = max((replica.number("master-link-down-time") for replica in replicas), default=0)
+    command = ("SENTINEL", "SET", settings.service, "down-after-milliseconds")
+    try:
+        sentinel.ask(*command, settings.down_after_ms + max(outage_ms, 0) // 5)
+        yield
+    finally:
+        sentinel.ask(*command, settings.down_after_ms)
 
 
 def _sentinels_to_ask(fleet: Fleet, inventory: Inventory, switch: Switch) -> list[NodeEntry]:
@@ -381,23 +424,23 @@ def _knows_priority(fleet: Fleet, inventory: Inventory, sentinel: NodeEntry, nod
     return any(e.address == node.address and not e.is_down and e.fields.get("slave-priority") == PREFERRED for e in entries)
 
 
-def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]) -> None:
-    """Let exactly one sentinel start the failover: after one that answers OK, no other is asked."""
+def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]) -> bool:
+    """Let exactly one sentinel start the failover. Returns False if it is running one already; then too no other is asked."""
     reasons = []
     for sentinel in sentinels:
         try:
             fleet.links[sentinel.name].ask("SENTINEL", "FAILOVER", service)
         except Refused as error:
             if "INPROG" in str(error):
-                return  # it has begun already
+                return False
             reasons.append(f"{sentinel.name}: {error}")
             continue
         except Unreachable as error:
             if "did not answer within" in str(error):
-                return  # it may have begun, so no other sentinel may be asked
+                return True  # it may have begun, so no other sentinel may be asked
             reasons.append(str(error))
             continue
-        return
+        return True
     raise CheckFailed("no sentinel started a failover: " + "; ".join(reasons))
 
 

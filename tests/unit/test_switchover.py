@@ -1,5 +1,7 @@
 """Who takes over from whom is decided from one look at the stack, or refused with the reason."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from tests.unit.observations import grouped, inventory_of, observed, server, silent
@@ -7,10 +9,11 @@ from topologies.commands import switchover as script
 from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
 from topologies.health.observation import NodeState, Observation
+from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Replication
 from topologies.stack.inventory import Access, Credentials
 from topologies.stack.stack import Stack
-from topologies.switchover import Switch, Switched, decide, describe, info_moment
+from topologies.switchover import Switch, Switched, _fail_over_without_primary, decide, describe, info_moment
 
 
 def state(name: str, replication: Replication) -> NodeState:
@@ -141,3 +144,23 @@ def test_replicas_asked_at_different_moments_are_held_until_all_are_due_and_then
 
 def test_a_sentinel_without_a_living_replica_is_not_asked_early() -> None:
     assert info_moment([]) == (1_000, False)
+
+
+def test_a_takeover_outwaits_the_own_attempt_of_a_sentinel_and_lets_it_accept_a_long_outage() -> None:
+    inventory = inventory_of("sentinel")
+    answers, settings = ["INPROG", "INPROG", "NOGOODSLAVE", "OK"], []
+
+    def ask(_, verb, *words):
+        if verb == "REPLICAS":
+            return [["ip", FIRST, "port", "6379", "flags", "slave", "master-link-down-time", "100000"]]
+        if verb == "SET":
+            settings.append(words[-1])
+        elif (answer := answers.pop(0)) != "OK":
+            raise Refused(answer)
+        return "OK"
+
+    fleet = SimpleNamespace(links={"sentinel-1": SimpleNamespace(ask=ask)})
+    _fail_over_without_primary(fleet, inventory.sentinel, inventory.sentinels[:1], lambda: not answers)
+    raised, restored = settings
+    assert raised * 10 > 100_000
+    assert restored == inventory.sentinel.down_after_ms
