@@ -28,7 +28,7 @@ case $answer in
     PONG | LOADING* | MASTERDOWN*) ;;
     *) echo "no answer to PING: ${answer:-nothing}" && exit 1 ;;
 esac
-[ "$KIND" != sentinel ] || exit 0
+[ "$KIND" != sentinel ] || { limit_tilt; exit; }
 
 if [ ! -e "$RUN/variables" ]; then
     . "$scripts/earlier_release.sh"

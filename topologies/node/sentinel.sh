@@ -1,5 +1,7 @@
-# Writes the file of a sentinel: what it has learnt is kept, and declared settings come last and win.
+# Gives a sentinel its settings.
+LONGEST_TILT_MS=30000 # the server's default
 
+# What it has learnt is kept, and declared settings come last and win.
 write_sentinel_conf() {
     local old="$DATA/sentinel.conf" learnt monitor
     [ ! -e "$old" ] || [ -r "$old" ] || die "cannot read $old: without it, this sentinel could vote twice in an epoch"
@@ -22,4 +24,17 @@ write_sentinel_conf() {
         fi
         grep '^sentinel current-epoch ' "$old" 2>/dev/null
     )"
+}
+
+# A sentinel that has been stalled judges nothing for a while, which it calls TILT. Afterwards it never promotes a replica whose link had
+# been down for ten times down-after by then. So that while must be shorter. No configuration file can set it.
+limit_tilt() {
+    local name value wanted=$LONGEST_TILT_MS present=''
+    while read -r _ name _ value; do
+        [ "$name" != down-after-milliseconds ] || [ $((5 * value)) -ge "$wanted" ] || wanted=$((5 * value))
+    done < "$shared/service.conf"
+    [ ! -e "$RUN/tilt" ] || read -r present < "$RUN/tilt"
+    [ "$present" != "$wanted" ] || return 0
+    [ "$(me SENTINEL DEBUG tilt-period "$wanted")" = OK ] || { echo "the sentinel does not take its tilt period" && return 1; }
+    mkdir -p "$RUN" && echo "$wanted" > "$RUN/tilt"
 }

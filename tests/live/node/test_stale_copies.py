@@ -104,6 +104,42 @@ def test_a_replaced_primary_that_returns_before_the_sentinels_is_not_promoted(cr
     assert outages.unserved() == set()
 
 
+def test_a_person_can_promote_a_replica_whose_primary_was_lost_long_before_the_sentinels_returned(create) -> None:
+    outages = create("sentinel")
+    outages.kill(*outages.sentinels)
+    outages.kill("node-1")
+    time.sleep(12)  # more than ten times down-after
+    outages.start(*outages.sentinels)
+    await_election(outages, time.time())
+    assert outages.primaries() == []
+    outages.stack.script("switchover", "--accept-loss").ok()
+    assert outages.unserved() == set()
+    views = [observe(outages.access).of(name).sentinel for name in outages.sentinels]
+    assert {view.watched.number("down-after-milliseconds") for view in views} == {outages.inventory.sentinel.down_after_ms}
+
+
+@pytest.mark.parametrize(
+    "engine",
+    [
+        pytest.param({}, id="default"),
+        pytest.param({"name": "redis", "version": "7.0"}, id="redis-7.0", marks=pytest.mark.full),
+        pytest.param({"name": "valkey", "version": "9.1"}, id="valkey-9.1", marks=pytest.mark.full),
+    ],
+)
+def test_sentinels_that_have_just_been_stalled_still_replace_a_lost_primary(create, engine) -> None:
+    outages = create("sentinel", engine=engine)
+    sentinels = [outages.stack.container(name) for name in outages.sentinels]
+    for container in sentinels:
+        container.pause()
+    time.sleep(3)  # they notice a stall of two seconds
+    outages.kill("node-1")
+    for container in sentinels:
+        container.unpause()
+    wait_until("a new primary", lambda: "" if outages.primaries() else "there is none", SETTLE_SECONDS)
+    assert all(b"+tilt" in container.logs() for container in sentinels)
+    assert outages.unserved() == set()
+
+
 def test_a_cluster_promotes_a_stale_replica_only_for_a_person(create) -> None:
     outages = create("cluster", parameters={"cluster-replica-validity-factor": 0})
     primary, stale = (node.name for node in outages.inventory.data_nodes if node.shard == 1)
