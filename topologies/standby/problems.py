@@ -6,7 +6,7 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.health.lost_shards import KIND as LOST_DATA
 from topologies.health.observation import Observation, observe
 from topologies.health.problem_types import UP, PlainProblem, Problem
-from topologies.health.standby_problems import STANDBY_LINK, link_problems, link_summary
+from topologies.health.standby_problems import REMEDY, STANDBY_LINK, link_problems, link_summary
 from topologies.health.verdict import StackVerdict
 from topologies.stack.inventory import Access
 from topologies.standby.record import REFUSALS, Record
@@ -25,7 +25,7 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
         records = Site(access).read(answering(observation))
         if observation.is_standby:
             judged = _with_refusals(judged, records)
-            return _with_half_promotion(judged, access, observation, records)
+            return _with_missing_primary(judged, access, observation, records)
         if source := foreign_source(access):
             return _with_former_source(judged, source) if has_primary else judged
         if (other := other_site(access, records)) is None:
@@ -38,21 +38,35 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
     return _with_standby(judged, there)
 
 
-def _with_half_promotion(
+def _with_missing_primary(
     judged: StackVerdict, access: Access, observation: Observation, records: dict[str, Record]
 ) -> StackVerdict:
-    """If a promotion has stopped after the old site gave up the writes, advise finishing it. Raises ToolkitError."""
-    if not any(link_problems(observation)) or not _is_whole_standby(observation):
+    """If the other site has no primary, say so, because no `up` of the standby can bring its link back. Raises ToolkitError."""
+    if not any(link_problems(observation)) or (other := other_site(access, records)) is None:
         return judged
-    other = other_site(access, records)
-    if other is None or not _is_whole_standby(there := observe(other.access)):
+    there, stack, promoted = observe(other.access), observation.stack, None
+    if any(node.is_primary for node in there.nodes):
         return judged
-    stack, theirs = observation.stack, other.read(answering(there))
-    if (promoted := TwoPrimaries(stack, other.name, claim_of(records, other.name), claim_of(theirs, stack)).latest) is None:
-        return judged
-    text = f"neither site takes writes, because the promotion of {promoted} has not ended"
-    half = PlainProblem(STANDBY_LINK, tuple(records), text, remedy=f"redis-topologies promote --stack {promoted}")
-    return replace(judged, problems=(half, *(problem for problem in judged.problems if problem.kind != STANDBY_LINK)))
+    if _is_whole_standby(observation) and _is_whole_standby(there):
+        theirs = other.read(answering(there))
+        promoted = TwoPrimaries(stack, other.name, claim_of(records, other.name), claim_of(theirs, stack)).latest
+    cause = missing_primary(observation, there, promoted)
+    advised = (
+        PlainProblem(one.kind, one.nodes, one.text, one.state, cause.remedy) if one.remedy == REMEDY else one
+        for one in judged.problems
+    )
+    return replace(judged, problems=(cause, *advised))
+
+
+def missing_primary(standby: Observation, there: Observation, promoted: str | None) -> Problem:
+    """Say why a standby has nobody to follow. If both sites are standbys, `promoted` is the one that was promoted last. Pure."""
+    if promoted:
+        text = f"neither site takes writes, because the promotion of {promoted} has not ended"
+        remedy = f"redis-topologies promote --stack {promoted}"
+    else:
+        text = f"the other site {there.stack} has no primary that answers"
+        remedy = f"{UP.format(stack=there.stack)}; if that site or its data is lost: {forced(standby.stack)}"
+    return PlainProblem(STANDBY_LINK, tuple(answering(standby)), text, remedy=remedy)
 
 
 def _is_whole_standby(site: Observation) -> bool:

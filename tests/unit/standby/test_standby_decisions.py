@@ -19,7 +19,7 @@ from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.standby import StandbyOf
 from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.problems import copy_elsewhere
+from topologies.standby.problems import copy_elsewhere, missing_primary
 from topologies.standby.record import Record, best_copy, knowing_last_promotion, parse_record
 from topologies.standby.source import read_source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of
@@ -210,3 +210,12 @@ def test_a_blank_source_starts_only_if_its_standby_is_known_to_be_empty():
 def test_a_site_without_volumes_is_sent_to_the_copy_at_the_other_site(there, command):
     problem = copy_elsewhere(PlainProblem("lost_data", NAMES, "no copy is left"), site(*there))
     assert [step.command for step in advice_in(problem.remedy.format(stack="main"))] == [f"redis-topologies {command}"]
+
+
+@pytest.mark.parametrize(
+    ("promoted", "commands"),
+    [("main", ["promote --stack main"]), (None, ["up --stack main", "promote --stack shop --accept-loss"])],
+)
+def test_a_standby_without_a_source_is_not_sent_to_its_own_up(promoted, commands):
+    remedy = missing_primary(site(), replace(site(), stack="main"), promoted).remedy
+    assert [advice.command.removeprefix("redis-topologies ") for advice in advice_in(remedy)] == commands
