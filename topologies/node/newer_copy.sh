@@ -111,7 +111,7 @@ why_not_start() {
     case $1 in
         nothing | nameless) holders='^(synced|stale) .* keys$' ;;
         log | replacing) may_be_behind || return ;;
-        replica) return 1 ;;
+        replica) holders='^stale .* keys$' && first_in "$2" "$holders" >/dev/null && forgotten_promotion >/dev/null || return ;;
     esac
     if peer=$(first_in "$2" "$holders"); then
         still_holds "$peer"

@@ -1,4 +1,5 @@
 # Decides the role with which a data node starts, and writes server.conf. The server keeps its role in its own files (nodes.conf, replicaof).
+WITNESSES=3
 
 declared_value() { sed -n "s/^$1 //p" "$shared/declared.conf" | tail -n 1; }
 
@@ -87,6 +88,38 @@ slots_taken_over() {
     return 1
 }
 
+# forgotten_promotion: "EPOCH SLOTS…" if nodes.conf says that this node is a replica, and is older than a promotion that the others know.
+# A few primaries are asked, because a cluster may have a hundred nodes.
+forgotten_promotion() {
+    local id primary known_epoch peer
+    # shellcheck disable=SC2046 # one argument for each word
+    set -- $(grep -s myself,slave "$DATA/nodes.conf")
+    id=${1:-} primary=${4:-}
+    known_epoch=$(grep -s "^$primary " "$DATA/nodes.conf" | cut -d ' ' -f 7 | grep .) && ! is_being_restored || return
+    {
+        for peer in $(grep -v "^$primary " "$DATA/nodes.conf" | sed -nE 's/^[^ ]+ ([^:]+):[^ ]* master .*/\1/p' | head -n "$WITNESSES"); do
+            case " $PEERS " in *" $peer "*) ask admin "$peer" "$PORT" CLUSTER NODES | grep -E "^$id [^ ]+ master" & ;; esac
+        done
+        wait
+    } | tr -d '\r' | cut -d ' ' -f 7,9- | sort -nr | {
+        read -r epoch slots && [ -n "$slots" ] && [ "$epoch" -gt "$known_epoch" ] && echo "$epoch $slots"
+    }
+}
+
+# The node would otherwise announce that it follows its own replica. Every Redis server that hears this hangs in an endless loop.
+adopt_forgotten_promotion() {
+    local promotion id primary
+    promotion=$(forgotten_promotion) || return 0
+    # shellcheck disable=SC2046 # one argument for each word
+    set -- $(grep myself,slave "$DATA/nodes.conf")
+    id=$1 primary=$4
+    replace "$DATA/nodes.conf" "$(
+        sed -E -e "s/^($id [^ ]+) .*/\1 myself,master - 0 0 ${promotion%% *} connected ${promotion#* }/" \
+            -e "s/^($primary [^ ]+) [^ ]+ [^ ]+(( [^ ]+){4}).*/\1 slave $id\2/" -e "s/ $primary / $id /" "$DATA/nodes.conf"
+    )"
+    say "this node's files are from before it became primary, and no newer copy answers: starting as primary with them"
+}
+
 # The value of `appendonly` with which the server ran last; empty on a new volume.
 last_append_only() { sed -n 's/^appendonly //p' "$DATA/server.conf" 2>/dev/null | tail -n 1; }
 
@@ -171,6 +204,7 @@ settle_role() {
     [ ! -e "$DATA/restored" ] || restored=yes
     [ -n "$restored" ] || yield_to_newer_copy
     if [ "$TOPOLOGY" = cluster ]; then
+        adopt_forgotten_promotion
         [ -n "$restored" ] || ! was_primary || held=yes
     elif [ ! -s "$DATA/server.conf" ]; then
         role="replicaof 127.0.0.1 1" # a blank primary would empty its replicas, so it waits until convergence gives it a role

@@ -107,6 +107,22 @@ def test_blank_cluster_nodes_have_the_replicas_of_their_predecessors_promoted(cr
         write(outages)
 
 
+def test_a_primary_with_files_from_before_its_promotion_does_not_hang_the_other_shards(create) -> None:
+    outages = create("cluster")
+    old = outages.primaries()[0]
+    (new,) = replicas_of(outages, old)
+    save_disk(outages, new)
+    outages.stack.script("switchover", "--to", new).ok()
+    assert_whole(outages)
+    outages.kill(old, new)
+    outages.edit_volume(new, "/data", ROLLED_BACK)
+    outages.start(new)
+    outages.await_node(new, lambda node: node.is_primary and not node.unconfirmed)
+    assert [node.name for node in observe(outages.access).nodes if not node.reachable] == [old]
+    outages.start(old)
+    assert_whole(outages)
+
+
 def test_repair_promotes_the_replicas_of_two_blank_primaries(create) -> None:
     outages = create("cluster", "rdb")
     lost = outages.primaries()[:2]
