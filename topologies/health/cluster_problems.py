@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from topologies.errors import Unreachable
 from topologies.health.observation import NodeState, Observation
 from topologies.health.problem_types import (
     UP,
@@ -261,13 +262,23 @@ class _Diagnosis:
         for (name,), slots in _grouped(stale):
             yield UnfinishedSlotMove(name, None, slots)
 
+    def _receivers(self, slot: int) -> tuple[str, ...]:
+        """The target of a slot in mid-move, and a primary that has taken over from it, with the keys that had arrived."""
+        if slot not in self._half_moved:
+            return ()
+        _, target = self._half_moved[slot]
+        try:
+            return target, self._slots.current_primary_for(target)
+        except Unreachable:
+            return (target,)
+
     def _misplaced_keys(self) -> Iterator[MisplacedKeys]:
         found = []
         for name, held in (self._evidence.keys or {}).items():
             claimed = set(slots_in(self._views[name].slots)) if name in self._views else set()
             for slot in held:
                 owner = self._slots.owners.get(slot)
-                if owner not in (None, name) and slot not in claimed and self._half_moved.get(slot, ("", ""))[1] != name:
+                if owner not in (None, name) and slot not in claimed and name not in self._receivers(slot):
                     found.append(((name, str(owner)), slot))
         for (name, owner), slots in _grouped(found):
             yield MisplacedKeys(name, owner, slots, self._evidence.count(name, slots) or 0)

@@ -4,7 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.observations import also_knowing, blank_member, formed, identifier, inventory_of, observed, silent, with_line
+from tests.unit.observations import (
+    also_knowing,
+    blank_member,
+    formed,
+    grouped,
+    identifier,
+    inventory_of,
+    observed,
+    silent,
+    with_line,
+)
 from topologies.health.cluster_problems import Evidence
 from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.health.problem_types import ClusterProblem
@@ -100,6 +110,14 @@ def test_a_slot_in_mid_move_is_moved_to_its_end_and_its_keys_on_the_target_are_n
     seen = picture(states, {ONE: {7: 5}, TWO: {7: 4}})
     assert found(seen) == ["open"]
     assert stages(plan(seen)) == ["finish"]
+
+
+def test_keys_at_the_successor_of_a_target_are_no_orphans() -> None:
+    successor = "node-2-2"
+    leaders = {1: ONE, 2: successor, 3: THREE}
+    states = grouped(INVENTORY, {node.name: leaders[node.shard] for node in INVENTORY.data_nodes})
+    marked(states, ONE, OpenSlot(7, "migrating", identifier(TWO)))
+    assert stages(plan(picture(states, {ONE: {7: 5}, successor: {7: 4}}))) == ["finish"]
 
 
 def test_a_slot_that_only_the_journal_knows_to_be_half_moved_is_not_taken_for_stray_keys() -> None:
