@@ -14,6 +14,7 @@ from topologies.health.stored_copies import list_kept_files
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.unpack import unpack_files
 from topologies.servers.node_connections import Fleet, Refused
+from topologies.waiting import retry
 
 SETTLE_SECONDS = 90
 DURABLE = {
@@ -62,6 +63,10 @@ class Outages:
     def ask(self, name: str, *command):
         with Fleet(self.access) as fleet:
             return fleet.links[name].ask(*command)
+
+    def save(self, name: str) -> None:
+        """A server refuses SAVE while it writes a snapshot of its own."""
+        retry(f"{name} to save", lambda: self.ask(name, "SAVE"), SETTLE_SECONDS, on=Refused)
 
     def primaries(self) -> list[str]:
         return [node.name for node in observe(self.access).nodes if node.is_primary]

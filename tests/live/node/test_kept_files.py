@@ -81,7 +81,7 @@ def fail_over_without(outages: Outages, commands: list[tuple]) -> str:
         logs = "cat /data/appendonlydir/*.incr.aof | tail -c 100"
         wait_until("the log", lambda: "" if commands[-1][1] in outages.run(old, logs) else "not written", SETTLE_SECONDS)
     else:
-        outages.ask(old, "SAVE")
+        outages.save(old)
         pinned = "[ /data/dump.rdb -ef /data/pinned/dump.rdb ] || echo not yet"
         wait_until("the link to the snapshot", lambda: outages.run(old, pinned), SETTLE_SECONDS)
     outages.kill(old)

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import shlex
+from functools import partial
 
 import pytest
 
@@ -42,9 +43,15 @@ def create(request, tmp_path, pytestconfig):
             outages = Outages(held.enter_context(running_stack("disks", spec, tmp_path, pytestconfig)))
             held.callback(lambda: print(outages.logs()))
             write(outages)
+            for name in outages.primaries():  # without a record, a node cannot tell that its replica is newer
+                wait_until(f"{name} to record its history", partial(lacks_history, outages, name), SETTLE_SECONDS)
             return outages
 
         yield create
+
+
+def lacks_history(outages: Outages, name: str) -> str:
+    return "" if outages.run(name, "cat /data/histories/* 2>/dev/null; true") else "it has none"
 
 
 def write(outages: Outages) -> None:
@@ -185,7 +192,7 @@ def test_a_primary_with_older_files_lets_its_replica_take_over(create, topology:
 def test_a_killed_primary_of_a_plain_replication_gets_its_keys_back_from_a_replica(create, policy: str) -> None:
     outages = create("replication", policy)
     if policy == "rdb":
-        outages.ask("node-1", "SAVE")
+        outages.save("node-1")
     write(outages)
     outages.kill("node-1")
     outages.start("node-1")
@@ -198,7 +205,7 @@ def test_a_primary_without_data_files_waits_for_a_person_when_all_nodes_were_dow
     outages = create(topology, policy)
     primary = outages.primaries()[0]
     for name in replicas_of(outages, primary):
-        outages.ask(name, "SAVE")
+        outages.save(name)
     outages.kill(*outages.nodes)
     outages.edit_volume(primary, "/data", WITHOUT_DATA)
     outages.start(*outages.nodes)

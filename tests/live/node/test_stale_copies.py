@@ -161,7 +161,7 @@ def test_a_running_primary_that_is_demoted_keeps_its_snapshot(create, tmp_path) 
     outages = create("replication", persistence={"policy": "rdb"})
     outages.ask("node-2", "REPLICAOF", "NO", "ONE")
     outages.ask("node-1", "SET", "only-on-the-old-primary", "x")
-    outages.ask("node-1", "SAVE")
+    outages.save("node-1")
     pinned = "[ /data/dump.rdb -ef /data/pinned/dump.rdb ] || echo not yet"
     wait_until("the link to the snapshot", lambda: outages.run("node-1", pinned), SETTLE_SECONDS)
     successor = outages.inventory.node("node-2")
