@@ -257,7 +257,8 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
     if len(holders) > 1:
         held = "; ".join(
             f"{node.name} ({node.keys} keys, offset {_offset(node)}, "
-            f"{len(node.replication.replicas) if node.replication else 0} replicas)"
+            f"{len(node.replication.replicas) if node.replication else 0} replicas) "
+            f"at {inventory.node(node.name).address} {inventory.node(node.name).port}"
             for node in holders
         )
         stack = inventory.stack
@@ -265,7 +266,7 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
             f"stack {stack} has {len(holders)} primaries that hold data: {held}. Which of them is right cannot be told from "
             "here, so nothing was changed. Decide, save what the other has that is missing, then on the one to give up (its data "
             f"is replaced): `redis-topologies cli --stack {stack} --node NAME`, "
-            "there REPLICAOF <address of the other> 6379 and CONFIG REWRITE"
+            "there REPLICAOF <address and port of the other> and CONFIG REWRITE"
         )
     watched = watched_primary(observation, inventory)
 

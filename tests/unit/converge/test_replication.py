@@ -109,7 +109,8 @@ def test_two_primaries_with_data_are_refused_with_both_named() -> None:
     with pytest.raises(CheckFailed) as caught:
         step(REPLICATION, states)
     message = str(caught.value)
-    assert "node-1 (10 keys, offset 100, 2 replicas); node-2 (7 keys, offset 70, 0 replicas)" in message
+    first, second = (f"at {node.address} {node.port}" for node in REPLICATION.data_nodes[:2])
+    assert f"node-1 (10 keys, offset 100, 2 replicas) {first}; node-2 (7 keys, offset 70, 0 replicas) {second}" in message
     assert "nothing was changed" in message
 
 
