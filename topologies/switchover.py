@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING
 from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.health.cluster_problems import can_elect
-from topologies.health.observation import NodeState, Observation, look
+from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, declared_min_replicas, look
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.health.slots import cluster_slots
 from topologies.progress import Report
 from topologies.servers.elections import election_seconds, has_recent_election
-from topologies.servers.node_connections import Fleet, Link, Refused
-from topologies.servers.replies import Replication, Reply, items, sentinel_entry
+from topologies.servers.node_connections import Command, Fleet, Link, Refused
+from topologies.servers.replies import Replication, Reply, items, pairs, sentinel_entry
 from topologies.servers.replies import role as parse_role
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.waiting import Wait, wait_until
@@ -98,6 +98,10 @@ def decide(
             f"shard {shard} has several primaries ({names}); see `redis-topologies status --stack {inventory.stack}`"
         )
     old = inventory.node(found.primary) if found.primary else None
+    if old is not None and inventory.topology == "replication" and observation.of(old.name).unconfirmed and not takeover:
+        raise CheckFailed(
+            f"{old.name} is primary, but takes no writes yet; run `redis-topologies up --stack {inventory.stack}` first"
+        )
     if target is not None and target == old:
         raise UsageError(f"{target.name} is the primary of shard {shard} already")
     if old is None and not takeover:
@@ -445,23 +449,41 @@ def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]
 
 
 def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> NodeEntry:
-    """Without sentinels: pause writes, catch up, promote, let all others follow, and save the roles in their files."""
-    old = switch.old
+    """Without sentinels: pause writes, catch up, promote, let all others follow, and save the roles in their files.
+
+    The successor refuses writes until the old primary follows it. So if this process dies in between, only one of the two
+    primaries can have new writes, and convergence can end that without a person.
+    """
+    old, new = switch.old, fleet.links[switch.to.name]
+    needed = str(pairs(new.ask("CONFIG", "GET", MIN_REPLICAS))[MIN_REPLICAS])
+    accept_writes = ("CONFIG", "SET", MIN_REPLICAS, declared_min_replicas(inventory) if needed == str(NOBODY_HAS) else needed)
+    refuse_writes = [("CONFIG", "SET", MIN_REPLICAS, NOBODY_HAS)] if old else []
     if old is not None and not switch.takeover:
         _pause_writes(fleet, old, int(CONFIRM_SECONDS * 1000))
     try:
         if old is not None and not switch.takeover:
             _await_in_sync(fleet, old, [switch.to])
-        _send(fleet, switch.to, "REPLICAOF", "NO", "ONE")
+        if refusal := _first_refusal(new, [*refuse_writes, ("REPLICAOF", "NO", "ONE")]):
+            new.ask(*accept_writes)
+            raise CheckFailed(f"{switch.to.name} refused its promotion: {refusal}")
         _release_endpoints(fleet, inventory, switch, switch.to)
-        others = [node for node in inventory.data_nodes if node != switch.to]
-        for node in sorted(others, key=lambda node: node != old):  # the old primary first, and at once: else there are two
-            _follow(fleet, node, switch.to)
-        fleet.links[switch.to.name].ask("CONFIG", "REWRITE")
+        if old is not None:
+            _follow(fleet, old, switch.to, save=False)
+        refusal = _first_refusal(new, [accept_writes, ("CONFIG", "REWRITE")])
+        for node in inventory.data_nodes:
+            if node != switch.to:
+                _follow(fleet, node, switch.to)
+        if refusal:
+            raise refusal
     finally:
         if old is not None:
             _resume_writes(fleet, old)
     return _confirm(fleet, switch, switch.to)
+
+
+def _first_refusal(link: Link, commands: Sequence[Command]) -> Refused | None:
+    """Send commands in one write, so that the server gets all of them or none, whenever this process dies."""
+    return next((reply for reply in link.ask_all(commands) if isinstance(reply, Refused)), None)
 
 
 def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: NodeEntry) -> None:
@@ -477,12 +499,13 @@ def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: 
         log.warning("clients of the endpoint may be told READONLY for a moment: %s", error)
 
 
-def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry) -> None:
+def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry, save: bool = True) -> None:
     """Let a node follow `primary`. One that is down or loading learns of it when it starts (topologies/node/role.sh)."""
     try:
         link = fleet.links[node.name]
         link.ensure_ours()
         link.ask("REPLICAOF", primary.address, primary.port)
-        link.ask("CONFIG", "REWRITE")
+        if save:
+            link.ask("CONFIG", "REWRITE")
     except Unreachable:
         return

@@ -49,9 +49,11 @@ def main(
 def _unpublished(access: Access, to: str | None) -> Switched | None:
     """Detect that `to` is already the primary while the stack's URL still points at another node."""
     published = access.inventory.published_primary
-    if to is None or published in (None, to) or sole_primary(observe(access)) != to:
+    if to is None or published in (None, to):
         return None
-    return Switched(1, published, to, 0.0)
+    observation = observe(access)
+    is_serving = sole_primary(observation) == to and not observation.of(to).unconfirmed
+    return Switched(1, published, to, 0.0) if is_serving else None
 
 
 def publish(stack: Stack, access: Access, name: str, report: Callable[[str], None]) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed
-from topologies.health.observation import PRIORITY, NodeState, Observation
+from topologies.health.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
 from topologies.health.replication_problems import is_chained
 from topologies.servers.replies import NEVER_SYNCHRONISED
 from topologies.stack.inventory import Inventory
@@ -45,7 +45,7 @@ def decide_replication(observation: Observation, inventory: Inventory, overdue: 
         if wait.key not in overdue or any(node.loading for node in nodes):
             return decision(waits=[*waits, wait])
         if len(primaries) == 1:
-            raise CheckFailed(_unsettled(unsure[0], nodes, inventory))
+            return decision(_confirm(unsure[0], nodes, inventory), [*waits, wait])
     if len(primaries) == 1:
         actions, more = _follow(primaries[0], nodes, observation, inventory, overdue)
         return decision(actions, [*waits, *more])
@@ -62,7 +62,7 @@ def decide_replication(observation: Observation, inventory: Inventory, overdue: 
 
 
 def _reunite(primaries: list[NodeState], inventory: Inventory, overdue: Overdue) -> Decision:
-    """Let a replica that was promoted by hand follow its primary again, unless it has taken a write since.
+    """Let a replica that was promoted by hand, or by a switchover that died, follow its primary again, unless it has new writes.
 
     A handover looks the same for a moment, so it gets time to end.
     """
@@ -72,16 +72,35 @@ def _reunite(primaries: list[NodeState], inventory: Inventory, overdue: Overdue)
     wait = Wait("handover", f"{pairs[0][1].name} to follow {pairs[0][0].name}, if that is a handover", HANDOVER_SECONDS)
     if wait.key not in overdue:
         return decision(waits=[wait])
-    why = "it was promoted by hand, and has taken no write since"
-    return decision([_replica_of(node, origin, inventory, why) for node, origin in pairs], [wait])
+    why = "it was promoted, and has taken no write since"
+    actions = [_replica_of(node, origin, inventory, why) for node, origin in pairs]
+    actions += [Action(node.name, (_accept_writes(inventory),), None) for node, _ in pairs if node.unconfirmed]
+    return decision(actions, [wait])
 
 
 def _has_nothing_beyond(node: NodeState, origin: NodeState) -> bool:
-    """Whether everything that `node` holds came from `origin`."""
+    """Whether everything that `node` holds came from `origin`. On a node that refuses writes, keys can only have expired."""
     own, source = node.replication, origin.replication
-    if own is None or source is None:
+    if own is None or source is None or own.promoted_from != source.replication_id:
         return False
-    return own.promoted_from == source.replication_id and own.promoted_at == own.offset <= source.offset
+    return own.promoted_at <= source.offset and (node.unconfirmed or own.promoted_at == own.offset)
+
+
+def _confirm(primary: NodeState, nodes: list[NodeState], inventory: Inventory) -> list[Action]:
+    """Let the only primary accept writes, if its peers agree. After a switchover that died, no script of the node does that."""
+    address = inventory.node(primary.name).address
+    followed = {node.replication.primary_address for node in nodes if node.replication and not node.is_primary}
+    if address not in followed:
+        if any(inventory.at(other or "") for other in followed):
+            raise CheckFailed(_unsettled(primary, nodes, inventory))
+        if not all(node.reachable for node in nodes):
+            return []
+    text = f"{primary.name} accepts writes: no other node is primary"
+    return [Action(primary.name, (_accept_writes(inventory), ("CONFIG", "REWRITE")), text)]
+
+
+def _accept_writes(inventory: Inventory) -> tuple[str, ...]:
+    return "CONFIG", "SET", MIN_REPLICAS, declared_min_replicas(inventory)
 
 
 def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) -> str:

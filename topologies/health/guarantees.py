@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from topologies.health.cluster_problems import SPREAD
 from topologies.health.hosts import majority_warnings, shared_hosts, voting_primaries
-from topologies.health.observation import MIN_REPLICAS, Observation
+from topologies.health.observation import Observation, declared_min_replicas
 from topologies.health.problem_types import PlainProblem, Problem
 from topologies.health.shards import live_shards
 from topologies.health.slots import ClusterSlots, cluster_slots
@@ -46,7 +46,7 @@ def failover_problems(observation: Observation, inventory: Inventory) -> Iterato
 def _too_few_replicas(slots: ClusterSlots, primaries: tuple[str, ...]) -> Iterator[Problem]:
     """Shards that have lost a replica to another shard, and that need it to take writes, now or after a failover."""
     inventory = slots.inventory
-    needed = int(inventory.parameters["data"].get(MIN_REPLICAS, "0"))
+    needed = int(declared_min_replicas(inventory))
     for name in primaries:
         count = len(slots.replicas_of(name))
         if 0 < count < inventory.replicas and count <= needed:

@@ -44,12 +44,18 @@ NODE_TIMEOUT = "cluster-node-timeout"
 
 PRIORITY = "replica-priority"
 MIN_REPLICAS, NOBODY_HAS = "min-replicas-to-write", 1_000_000
-"""A restarted primary requires this many replicas, and so refuses writes, until confirmed (topologies/node/confirm.sh)."""
+"""A primary requires this many replicas, and so refuses writes, until it is confirmed: after a restart
+(topologies/node/confirm.sh), and during a switchover of a plain replication."""
 
 STANDBY_LAG_SECONDS = 10
 """Maximum lag of a healthy standby behind the other site."""
 
 INFO_SECTIONS = ("server", "memory", "persistence", "replication", "keyspace")
+
+
+def declared_min_replicas(inventory: Inventory) -> str:
+    """The number of replicas that a confirmed primary requires."""
+    return inventory.parameters["data"].get(MIN_REPLICAS, "0")
 
 
 @dataclass(frozen=True)
@@ -111,8 +117,8 @@ class SentinelView:
 class NodeState:
     """The observed state of one node.
 
-    `problem`: why it could not be queried. `foreign`: a server outside this stack answered. `unconfirmed`: it has restarted and
-    refuses writes until sentinels or peers confirm it as primary (topologies/node/confirm.sh). `unpromotable`: its
+    `problem`: why it could not be queried. `foreign`: a server outside this stack answered. `unconfirmed`: it has restarted or
+    is taking over, and refuses writes until sentinels or peers confirm it as primary (see NOBODY_HAS). `unpromotable`: its
     replica-priority is 0, normally because it has not synced yet. `libraries`: a cluster node's function libraries, each with a
     digest of its code. `closed_for`: the backup of an unfinished restore, which locks applications out. `forgets_at_stop`:
     persistence is off. `certificate`: the one it serves; None without TLS. `withholds_copies`: a cluster node that started

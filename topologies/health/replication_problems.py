@@ -26,8 +26,10 @@ def replication_problems(observation: Observation, inventory: Inventory) -> Iter
             text = f"{node.name} is primary and still loading its data"
             yield PlainProblem("loading", (node.name,), text, StackState.DOWN)
         elif node.is_primary and node.unconfirmed:
-            until = "the sentinels have seen it" if inventory.sentinels else "its peers agree that it is primary"
-            yield PlainProblem("unconfirmed", (node.name,), f"{node.name} came back and takes no writes until {until}")
+            text = "came back and takes no writes until the sentinels have seen it"
+            if not inventory.sentinels:
+                text = "takes no writes until its peers agree that it is primary"
+            yield PlainProblem("unconfirmed", (node.name,), f"{node.name} {text}")
         yield from _replica_problems(node, observation, inventory, shard.primaries)
 
 

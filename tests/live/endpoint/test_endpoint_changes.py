@@ -4,6 +4,9 @@ import pytest
 
 from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of, undisturbed_subscriber
 from tests.live.harness import deployed_stack, module_stack
+from topologies import switchover
+from topologies.servers.node_connections import Fleet
+from topologies.waiting import wait_until
 
 pytestmark = pytest.mark.full
 
@@ -36,12 +39,40 @@ def test_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
     assert stack.script("connection", "--url").ok().output == url
 
 
+@pytest.mark.parametrize("is_demoted", [False, True], ids=["two primaries", "after the demotion"])
+def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is_demoted):
+    stack.up().ok()
+    access, follow = stack.access(), switchover._follow
+    (name,) = {"node-1", "node-2"} - {primary_of(access)}
+
+    def die(*arguments, **options):
+        if is_demoted:
+            follow(*arguments, **options)
+        raise SystemExit
+
+    monkeypatch.setattr(switchover, "_follow", die)
+    with Writers(stack) as writers, Fleet(access) as fleet:
+        writers.go_on()
+        client_of(stack).set("brief", 1, px=500)
+        with pytest.raises(SystemExit):
+            switchover.switchover(access)
+        successor = fleet.links[name]
+        wait_until("a key to expire on the successor", lambda: "it exists" if successor.ask("EXISTS", "brief") else "", SECONDS)
+        stack.script("status").failed().says(f"{name} takes no writes until its peers agree")
+        stack.script("switchover", "--to", name).failed()
+        stack.up().ok()
+        writers.go_on()
+    stack.script("status").ok()
+    assert not writers.lost()
+
+
 def test_scaling_and_adding_sentinels_close_no_connection(stack):
     with undisturbed_subscriber(stack):
         stack.write_spec({**SPEC, "endpoint": {}, "topology": "sentinel", "replicas": 2})
         stack.up().ok()
     access = stack.access()
-    assert {node_of(client_of(stack, "read_url"), access) for _ in range(2)} == {"node-2", "node-3"}
+    replicas = {"node-1", "node-2", "node-3"} - {primary_of(access)}
+    assert {node_of(client_of(stack, "read_url"), access) for _ in range(2)} == replicas
 
 
 def test_the_endpoint_follows_the_sentinels_that_were_added(stack):

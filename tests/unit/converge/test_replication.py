@@ -293,6 +293,33 @@ def test_a_promoted_replica_that_may_hold_writes_of_its_own_is_left_to_the_user(
         step(REPLICATION, states, frozenset({"handover"}))
 
 
+def test_a_successor_that_never_accepted_writes_follows_again_although_keys_have_expired() -> None:
+    states = promoted_by_hand(130)
+    states["node-2"] = came_back(states["node-2"])
+    decided = step(REPLICATION, states, frozenset({"confirmed", "handover"}))
+    assert [(action.node, action.commands[0]) for action in decided.actions] == [
+        ("node-2", ("REPLICAOF", ADDRESS["node-1"], 6379)),
+        ("node-2", ("CONFIG", "SET", "min-replicas-to-write", "0")),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("second", "third", "is_confirmed"),
+    [
+        (replica("node-2", ADDRESS["node-1"], 5, 50), replica("node-3", ADDRESS["node-2"], 5, 50), True),
+        (replica("node-2", ADDRESS["node-1"], 5, 50), silent("node-3"), True),
+        (blank("node-2"), blank("node-3"), True),
+        (silent("node-2"), blank("node-3"), False),
+    ],
+    ids=["followed", "followed by one", "only blank peers", "a silent peer may be primary"],
+)
+def test_the_only_primary_accepts_writes_when_its_peers_agree(second, third, is_confirmed) -> None:
+    states = {"node-1": came_back(primary("node-1", 5, 50)), "node-2": second, "node-3": third}
+    decided = step(REPLICATION, states, frozenset({"confirmed"}))
+    assert sent(decided) == ({"node-1": "CONFIG SET min-replicas-to-write 0"} if is_confirmed else {})
+    assert not decided.is_done
+
+
 def test_a_replica_that_keeps_forbidding_its_promotion_is_made_promotable() -> None:
     states = watched(SENTINEL)
     states["node-2"] = replace(states["node-2"], unpromotable=True)

@@ -115,7 +115,7 @@ def test_a_primary_that_came_back_and_takes_no_writes_yet_is_degraded() -> None:
     assert found.reasons == ("node-1 came back and takes no writes until the sentinels have seen it",)
     back = replace(replicated(REPLICATION)["node-1"], unconfirmed=True)
     found = judge(REPLICATION, replicated(REPLICATION) | {"node-1": back})
-    assert found.reasons == ("node-1 came back and takes no writes until its peers agree that it is primary",)
+    assert found.reasons == ("node-1 takes no writes until its peers agree that it is primary",)
     back = replace(formed(CLUSTER)["node-1-1"], unconfirmed=True)
     found = judge(CLUSTER, formed(CLUSTER) | {"node-1-1": back})
     assert found.reasons == ("node-1-1 came back and takes no writes until the other nodes have seen it",)

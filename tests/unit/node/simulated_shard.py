@@ -59,6 +59,10 @@ class Shard:
     is_paused: bool = False
     promoted: list[str] = field(default_factory=list)
     lost_writes: bool = False
+    refusing: set[str] = field(default_factory=set)
+    """Nodes that demand more replicas than there can be."""
+    most_writable: int = 1
+    """The most primaries that ever would have accepted writes, had the handover ended there and its pause run out."""
     clock: FakeClock = field(default_factory=FakeClock)
 
     def __post_init__(self):
@@ -67,6 +71,11 @@ class Shard:
         self.answers = dict(zip((node.name for node in reversed(self.inventory.sentinels)), self.sentinels, strict=False))
 
     def ask(self, name, *command):
+        reply = self._reply(name, *command)
+        self.most_writable = max(self.most_writable, len({PRIMARY, *self.replicas} - {*self.follows, *self.refusing}))
+        return reply
+
+    def _reply(self, name, *command):
         if self.answers.get(name) == DOWN or (name in self.replicas and self.replicas[name].is_down):
             raise Unreachable(f"nothing listens for {name}")
         match tuple(map(str, command)):
@@ -76,6 +85,10 @@ class Shard:
                 return self._info(name)
             case ("CONFIG", "GET", "proc-title-template"):
                 return ["proc-title-template", f"redis-topologies:shop/{name}"]
+            case ("CONFIG", "GET", "min-replicas-to-write" as parameter):
+                return [parameter, "0"]
+            case ("CONFIG", "SET", "min-replicas-to-write", needed):
+                self.refusing = self.refusing - {name} if needed == "0" else self.refusing | {name}
             case ("CLIENT", "PAUSE" | "UNPAUSE" as verb, *_):
                 self.is_paused = verb == "PAUSE"
             case ("REPLICAOF", "NO", "ONE"):
@@ -163,12 +176,17 @@ def _as_lines(reply):
     return "\n".join(map(_as_lines, reply)) if isinstance(reply, list) else str(reply)
 
 
+def _link(shard, name):
+    return SimpleNamespace(
+        ask=lambda *command: shard.ask(name, *command),
+        ask_all=lambda commands: [shard.ask(name, *command) for command in commands],
+        ensure_ours=lambda: None,
+    )
+
+
 def hand_over_in_python(shard, monkeypatch):
     inventory = shard.inventory
-    links = {
-        node.name: SimpleNamespace(ask=lambda *command, name=node.name: shard.ask(name, *command), ensure_ours=lambda: None)
-        for node in inventory.nodes
-    }
+    links = {node.name: _link(shard, node.name) for node in inventory.nodes}
     states = {name: NodeState(name, info=server(role(shard.ask(name, "ROLE")))) for name in (PRIMARY, *shard._up())}
     monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links)))
     monkeypatch.setattr(switchover, "look", lambda *_: observed(inventory, states))

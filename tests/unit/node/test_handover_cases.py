@@ -44,3 +44,9 @@ def test_handover(case, hand_over, monkeypatch):
             for name, replica in shard.replicas.items()
             if name != successor and not replica.is_down
         )
+
+
+def test_a_switchover_without_sentinels_may_die_after_any_command(monkeypatch):
+    shard = Shard("replication", {"node-2": AHEAD, "node-3": BEHIND}, ())
+    hand_over_in_python(shard, monkeypatch)
+    assert (shard.promoted, shard.most_writable, shard.refusing) == (["node-2"], 1, set())
