@@ -42,10 +42,9 @@ def decide_replication(observation: Observation, inventory: Inventory, overdue: 
     if unsure and inventory.sentinel is None:
         names = ", ".join(node.name for node in unsure)
         wait = Wait(CONFIRMED, f"{names} to learn whether another node was promoted meanwhile", SETTLED_SECONDS)
-        if wait.key not in overdue or any(node.loading for node in nodes):
-            return decision(waits=[*waits, wait])
-        if len(primaries) == 1:
-            return decision(_confirm(unsure[0], nodes, inventory), [*waits, wait])
+        is_early = wait.key not in overdue or any(node.loading for node in nodes)
+        if is_early or len(primaries) == 1:
+            return decision([] if is_early else _confirm(unsure[0], nodes, inventory), [*waits, wait])
     if len(primaries) == 1:
         actions, more = _follow(primaries[0], nodes, observation, inventory, overdue)
         return decision(actions, [*waits, *more])

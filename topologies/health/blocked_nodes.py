@@ -9,7 +9,7 @@ from dataclasses import replace
 from topologies.errors import ToolkitError
 from topologies.health.observation import NodeState, Observation
 from topologies.health.obstacles import Obstacle, drops_connections, obstacle_in
-from topologies.health.problem_types import PlainProblem, Problem
+from topologies.health.problem_types import PlainProblem, Problem, with_remedy
 from topologies.health.verdict import StackVerdict
 from topologies.hosts.node_containers import Containers
 from topologies.servers.node_connections import endpoint
@@ -37,7 +37,7 @@ def explained(problems: Iterable[Problem], causes: list[PlainProblem]) -> Iterat
         if problem.nodes and not blocked.intersection(problem.nodes):
             yield problem
         elif problem.kind not in SYMPTOMS:
-            yield PlainProblem(problem.kind, problem.nodes, problem.text, problem.state, causes[0].remedy)
+            yield with_remedy(problem, causes[0].remedy)
         elif not problem.nodes:  # no node answers: the state stays unknown
             yield PlainProblem(problem.kind, (), "no node answers", problem.state, causes[0].remedy)
         elif not blocked.issuperset(problem.nodes):

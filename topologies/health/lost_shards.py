@@ -12,7 +12,7 @@ from docker.errors import DockerException, NotFound
 
 from topologies.errors import Unreachable
 from topologies.health.observation import NodeState, Observation
-from topologies.health.problem_types import REPAIR, UP, PlainProblem, Problem, StackState
+from topologies.health.problem_types import REPAIR, UP, PlainProblem, Problem, StackState, with_remedy
 from topologies.health.shards import LiveShard, live_shards
 from topologies.health.slots import cluster_slots
 from topologies.health.verdict import StackVerdict
@@ -118,19 +118,15 @@ def with_lost_shards(judged: StackVerdict, observation: Observation, inventory: 
     if not lost:
         command = continued_restore(observation, inventory)
         return replace(
-            judged, problems=tuple(_advised(one, command) if one.remedy == RESTORE else one for one in judged.problems)
+            judged, problems=tuple(with_remedy(one, command) if one.remedy == RESTORE else one for one in judged.problems)
         )
     loss = loss_problem(lost, inventory, may_have_backups(inventory))
 
     def advised(problem: Problem) -> Problem:
         is_consequence = problem.remedy.startswith((UP, REPAIR, RESTORE)) or problem.state is not StackState.DEGRADED
-        return _advised(problem, loss.remedy) if is_consequence else problem
+        return with_remedy(problem, loss.remedy) if is_consequence else problem
 
     return replace(judged, problems=(loss, *map(advised, judged.problems)))
-
-
-def _advised(problem: Problem, remedy: str) -> Problem:
-    return PlainProblem(problem.kind, problem.nodes, problem.text, problem.state, remedy)
 
 
 def continued_restore(observation: Observation, inventory: Inventory) -> str:

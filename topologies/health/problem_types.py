@@ -57,6 +57,11 @@ class PlainProblem:
     remedy: str = UP
 
 
+def with_remedy(problem: Problem, remedy: str) -> PlainProblem:
+    """The same problem with other advice, for when its own cannot work yet."""
+    return PlainProblem(problem.kind, problem.nodes, problem.text, problem.state, remedy)
+
+
 def shorten(slots: Iterable[int]) -> str:
     """Slots for people, not more than fit in a line."""
     ranges = ranges_of(slots)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from topologies.health.observation import NodeState, Observation, SentinelView
-from topologies.health.problem_types import CLUSTER_TAKEOVER, UP, PlainProblem, Problem, StackState
+from topologies.health.problem_types import CLUSTER_TAKEOVER, UP, PlainProblem, Problem, StackState, with_remedy
 from topologies.health.shards import live_shards
 from topologies.stack.inventory import Inventory
 
@@ -63,9 +63,7 @@ def with_takeover_first(problems: Sequence[Problem], observation: Observation) -
     takeover = next((problem.remedy for problem in problems if problem.remedy in (SWITCHOVER, CLUSTER_TAKEOVER)), None)
     if takeover is None or not all(node.reachable for node in observation.nodes):
         return tuple(problems)
-    return tuple(
-        PlainProblem(one.kind, one.nodes, one.text, one.state, takeover) if one.remedy == UP else one for one in problems
-    )
+    return tuple(with_remedy(one, takeover) if one.remedy == UP else one for one in problems)
 
 
 def _needs_takeover(inventory: Inventory) -> bool:

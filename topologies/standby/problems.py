@@ -5,7 +5,7 @@ from dataclasses import replace
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.lost_shards import KIND as LOST_DATA
 from topologies.health.observation import Observation, observe
-from topologies.health.problem_types import UP, PlainProblem, Problem
+from topologies.health.problem_types import UP, PlainProblem, Problem, with_remedy
 from topologies.health.standby_problems import REMEDY, STANDBY_LINK, link_problems, link_summary
 from topologies.health.verdict import StackVerdict
 from topologies.stack.inventory import Access
@@ -51,10 +51,7 @@ def _with_missing_primary(
         theirs = other.read(answering(there))
         promoted = TwoPrimaries(stack, other.name, claim_of(records, other.name), claim_of(theirs, stack)).latest
     cause = missing_primary(observation, there, promoted)
-    advised = (
-        PlainProblem(one.kind, one.nodes, one.text, one.state, cause.remedy) if one.remedy == REMEDY else one
-        for one in judged.problems
-    )
+    advised = (with_remedy(one, cause.remedy) if one.remedy == REMEDY else one for one in judged.problems)
     return replace(judged, problems=(cause, *advised))
 
 

@@ -83,10 +83,8 @@ class Shard:
                 return self._role(name)
             case ("INFO", *_):
                 return self._info(name)
-            case ("CONFIG", "GET", "proc-title-template"):
-                return ["proc-title-template", f"redis-topologies:shop/{name}"]
-            case ("CONFIG", "GET", "min-replicas-to-write" as parameter):
-                return [parameter, "0"]
+            case ("CONFIG", "GET", parameter):
+                return [parameter, f"redis-topologies:shop/{name}" if parameter == "proc-title-template" else "0"]
             case ("CONFIG", "SET", "min-replicas-to-write", needed):
                 self.refusing = self.refusing - {name} if needed == "0" else self.refusing | {name}
             case ("CLIENT", "PAUSE" | "UNPAUSE" as verb, *_):
