@@ -41,10 +41,10 @@ def decide_replication(observation: Observation, inventory: Inventory, overdue: 
     unsure = [node for node in primaries if node.unconfirmed]
     if unsure and inventory.sentinel is None:
         names = ", ".join(node.name for node in unsure)
-        wait = Wait(CONFIRMED, f"{names} to learn whether another node was promoted meanwhile", SETTLED_SECONDS)
-        is_early = wait.key not in overdue or any(node.loading for node in nodes)
+        waits.append(Wait(CONFIRMED, f"{names} to learn whether another node was promoted meanwhile", SETTLED_SECONDS))
+        is_early = CONFIRMED not in overdue or any(node.loading for node in nodes)
         if is_early or len(primaries) == 1:
-            return decision([] if is_early else _confirm(unsure[0], nodes, inventory), [*waits, wait])
+            return decision([] if is_early else _confirm(unsure[0], nodes, inventory), waits)
     if len(primaries) == 1:
         actions, more = _follow(primaries[0], nodes, observation, inventory, overdue)
         return decision(actions, [*waits, *more])

@@ -296,7 +296,10 @@ def test_a_promoted_replica_that_may_hold_writes_of_its_own_is_left_to_the_user(
 def test_a_successor_that_never_accepted_writes_follows_again_although_keys_have_expired() -> None:
     states = promoted_by_hand(130)
     states["node-2"] = came_back(states["node-2"])
-    decided = step(REPLICATION, states, frozenset({"confirmed", "handover"}))
+    overdue = frozenset()
+    for _ in range(3):  # only a wait of the last decision can be overdue
+        decided = step(REPLICATION, states, overdue)
+        overdue = frozenset(wait.key for wait in decided.waits)
     assert [(action.node, action.commands[0]) for action in decided.actions] == [
         ("node-2", ("REPLICAOF", ADDRESS["node-1"], 6379)),
         ("node-2", ("CONFIG", "SET", "min-replicas-to-write", "0")),
