@@ -62,8 +62,10 @@ def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is
         stack.script("switchover", "--to", name).failed()
         stack.up().ok()
         writers.go_on()
-    stack.script("status").ok()
     assert not writers.lost()
+    if not is_demoted:  # the successor has kept its files, because the expiry is not in the primary's history
+        stack.script("kept", "merge").ok()
+    stack.script("status").ok()
 
 
 def test_scaling_and_adding_sentinels_close_no_connection(stack):
