@@ -19,7 +19,7 @@ from topologies.endpoint.container import IMAGE
 from topologies.hosts import owned_objects
 from topologies.plan.nodes import CLIENT_IMAGE
 
-pytestmark = [pytest.mark.full, pytest.mark.release]
+pytestmark = pytest.mark.full
 NAME, HANG_SECONDS = "redis.example.com", 120
 COMMON = {name: value for name, value in SPEC.items() if name != "cluster"}
 SENTINEL = {"down_after_seconds": 2, "failover_timeout_seconds": 5}

@@ -115,8 +115,14 @@ def live_on(stack: Stack, server, folder: Path) -> None:
     assert journal_of(drill.ok(), folder / "drill").result == "met"
 
 
-@pytest.mark.parametrize("server", TESTED, ids=lambda server: f"{server.name}-{server.version}")
-@pytest.mark.release
+def as_parameter(server):
+    """The release suite has the oldest and the newest version of Redis and of Valkey."""
+    family = [other for other in TESTED if other.name == server.name]
+    marks = [pytest.mark.release] if server in (family[0], family[-1]) else []
+    return pytest.param(server, id=f"{server.name}-{server.version}", marks=marks)
+
+
+@pytest.mark.parametrize("server", [as_parameter(server) for server in TESTED])
 def test_the_whole_life(server, tmp_path, pytestconfig):
     with throw_away_stack("life", {**SPEC, "engine": declared(version_before(server))}, tmp_path, pytestconfig) as stack:
         stack.up().ok()

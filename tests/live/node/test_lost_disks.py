@@ -102,7 +102,7 @@ def follow_advice(outages: Outages, kind: str) -> str:
     return remedy
 
 
-@pytest.mark.parametrize("policy", [pytest.param("aof", marks=pytest.mark.release), "rdb", "none"])
+@pytest.mark.parametrize("policy", ["aof", "rdb", "none"])
 def test_blank_cluster_nodes_have_the_replicas_of_their_predecessors_promoted(create, policy: str) -> None:
     outages = create("cluster", policy)
     for count in (1, 2):  # two of three leave no majority

@@ -85,8 +85,7 @@ def named_by_sentinels(stack: Crashes) -> set[str]:
     }
 
 
-@on_both_engines
-@pytest.mark.release
+@in_release_on_redis
 @pytest.mark.parametrize(("topology", "rounds"), [("replication", 8), ("sentinel", 2), ("cluster", 1)])
 def test_nodes_that_stop_at_once_start_again_with_one_primary(create, topology, rounds):
     stack = create(topology, replicas=1)
@@ -107,8 +106,7 @@ def test_nodes_that_stop_at_once_start_again_with_one_primary(create, topology, 
     stack.check()
 
 
-@on_both_engines
-@pytest.mark.release
+@in_release_on_redis
 def test_a_leader_that_wakes_late_leaves_the_true_primary_alone(create):
     stack = create("sentinel")
     first, replicas = stack.writer(), stack.replicas()
@@ -176,8 +174,7 @@ def test_sentinels_with_a_hidden_epoch_vote_and_deaf_ones_are_not_delayed(create
     assert stack.writer() != third
 
 
-@on_both_engines
-@pytest.mark.release
+@in_release_on_redis
 def test_dead_watchers_come_back_and_a_segfault_leaves_no_core(create):
     stack = create("sentinel")
     first = stack.writer()

@@ -17,9 +17,10 @@ from tests.live.harness import ROOT, deployed_stack, engine, run
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.errors import ExitCode
 
+REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ENGINES = [
-    pytest.param({"name": "redis", "version": "8.8"}, id="redis", marks=pytest.mark.release),
-    pytest.param({"name": "valkey", "version": "9.1"}, id="valkey", marks=pytest.mark.full),
+    pytest.param(REDIS, id="redis"),
+    pytest.param(VALKEY, id="valkey", marks=pytest.mark.full),
 ]
 SECONDS = 120
 
@@ -42,9 +43,14 @@ def on_volume(inventory, name, script):
 
 
 @pytest.mark.parametrize(
-    "restores", [pytest.param(False, id="own-data"), pytest.param(True, id="backup", marks=pytest.mark.full)]
+    ("server", "restores"),
+    [
+        pytest.param(REDIS, False, id="redis-own-data", marks=pytest.mark.release),
+        pytest.param(REDIS, True, id="redis-backup", marks=pytest.mark.full),
+        pytest.param(VALKEY, False, id="valkey-own-data", marks=pytest.mark.full),
+        pytest.param(VALKEY, True, id="valkey-backup", marks=pytest.mark.full),
+    ],
 )
-@pytest.mark.parametrize("server", ENGINES)
 def test_a_stack_whose_nodes_all_stopped_as_replicas_comes_back(server, restores, tmp_path, pytestconfig):
     """Release 0.4.0 could leave such volumes when `down` stopped both nodes at once."""
     spec = {"topology": "replication", "replicas": 1, "engine": server, "tls": "required"}
