@@ -1,9 +1,11 @@
 """The endpoint of a replication with TLS, through the changes of a stack's life. Each test goes on from the one before."""
 
+import sys
+
 import pytest
 
 from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of, undisturbed_subscriber
-from tests.live.harness import deployed_stack, module_stack
+from tests.live.harness import deployed_stack, module_stack, run
 from topologies import switchover
 from topologies.servers.node_connections import Fleet
 from topologies.waiting import wait_until
@@ -64,7 +66,7 @@ def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is
         writers.go_on()
     assert not writers.lost()
     if not is_demoted:  # the successor has kept its files, because the expiry is not in the primary's history
-        stack.script("kept", "merge").ok()
+        run([sys.executable, "-m", "topologies.commands", "kept", "merge", "--stack", stack.name], stack.env).ok()
     stack.script("status").ok()
 
 
