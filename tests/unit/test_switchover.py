@@ -1,5 +1,6 @@
 """Who takes over from whom is decided from one look at the stack, or refused with the reason."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -62,6 +63,13 @@ def test_a_shard_without_primary_needs_a_takeover() -> None:
         decide(inventory_of("replication"), look, None, None, False)
     switch = decide(inventory_of("replication"), look, None, None, True)
     assert (switch.old, switch.to.name) == (None, "node-2")
+
+
+@pytest.mark.parametrize("to", [None, "node-1", "node-2"])
+def test_a_primary_that_takes_no_writes_yet_is_left_to_up(to) -> None:
+    look = seen("replication", replace(primary("node-1"), unconfirmed=True), replica("node-2", FIRST), silent("node-3"))
+    with pytest.raises(CheckFailed, match="takes no writes yet; run `redis-topologies up --stack shop`"):
+        decide(inventory_of("replication"), look, None, to, False)
 
 
 def test_two_primaries_are_refused() -> None:
