@@ -19,6 +19,10 @@ def test_a_command_is_found_however_a_sentence_holds_it(text):
     assert advice_in(text) == (NextStep(UP, gives_up_data=False),)
 
 
+def test_abandoning_a_restore_gives_up_data():
+    assert advice_in("give it up with `redis-topologies restore --stack shop --abandon`")[0].gives_up_data
+
+
 def test_commands_that_give_up_data_are_marked_and_come_last():
     lossy = ("redis-topologies switchover --stack shop --accept-loss", "redis-topologies down --stack shop --data delete")
     found = advice_in([*lossy, f"{UP} --set change.accept_loss=true", UP, UP])

@@ -108,6 +108,7 @@ def main(
             require_restorable(manifest, target.inventory)
             former = [one.slots for one in manifest.shards]
             (rebuild if rebuild_first else prepare_blank_nodes)(target, manifest.id, report, former)
+            target = current_access(receiver) if rebuild_first else target
             done = restore(backups, target, manifest, replace, report, proof, shard, job=job)
         await_standby_after_restore(target, report)
         _print_result(done, target, manifest, as_json)

@@ -181,7 +181,7 @@ def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, r
                 report(f"{new} takes over from {old}, which leaves")
                 switchover(whole, to=new, takeover=old in found.unsynced)
             reach_shape(fleet, whole, report, gone=dismissed)
-        elif rebalance or found.drained:
+        elif found.drained or (rebalance and not _is_formed_for_restore(observation)):
             _move_slots(whole, without_slots(observation, found, change.leaving), report)
             rebalance = False
         elif found.reassigned:
@@ -189,6 +189,11 @@ def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, r
         else:
             return
     raise CheckFailed(f"nodes that leave became primaries again and again; {AGAIN}")
+
+
+def _is_formed_for_restore(observation: Observation) -> bool:
+    """Whether the whole cluster is empty and closed. It was formed with the declared shards then, so no slot has to move."""
+    return all(node.closed_for and not node.keys for node in observation.nodes)
 
 
 def _reassign_replicas(fleet: Fleet, whole: Access, observation: Observation, found: Departure, report: Report) -> None:

@@ -33,8 +33,8 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
     """Create the missing data nodes of a stack and give blank ones a role, closed for the restore of `backup`.
 
     Slots of a cluster that have lost all their nodes go to new ones, as the backup has them (`former`); the other shards go on
-    serving. Raises CheckFailed when the volume of a missing node has data (`up` alone brings that node back), and what
-    `update_stack` raises.
+    serving. The update also completes an unfinished change of the topology, so `access` may be outdated afterwards. Raises
+    CheckFailed when the volume of a missing node has data (`up` alone brings that node back), and what `update_stack` raises.
     """
     inventory = access.inventory
     engines = StackEngines(inventory)
@@ -57,7 +57,12 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
         if engines.absent(missing) or not prepare_blank_nodes(access, backup, report, former):
             raise
         changes = update_stack(origin_of(access))
-    report(f"created {', '.join(node.name for node in missing)} again, closed to applications ({changes})")
+    declared = {node.name for node in origin_of(access).access().inventory.data_nodes}
+    for node in missing:
+        if node.name not in declared:  # a node that joins under this name later would start closed
+            _remove_volume(engines.of(node), node.volume)
+    names = ", ".join(node.name for node in missing if node.name in declared)
+    report(f"created {names or 'no node'} again, closed to applications ({changes})")
 
 
 def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> bool:
@@ -107,6 +112,12 @@ def _create_closed_volume(client: Any, inventory: Inventory, node: NodeEntry, la
             f"volume {node.volume} of {node.name} cannot be prepared: {problem}. If you need its data, run "
             f"`redis-topologies up --stack {inventory.stack}` instead, else remove it. No node was created"
         )
+
+
+def _remove_volume(client: Any, name: str) -> None:
+    """Remove a volume that `_create_closed_volume` has found empty. The update may have removed it already."""
+    with contextlib.suppress(NotFound):
+        client.volumes.get(name).remove()
 
 
 def _create_volume(client: Any, name: str, labels: Mapping[str, str]) -> bool:
