@@ -56,13 +56,21 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
     except ToolkitError:  # `up` refuses slots without any copy: only a backup can bring them back
         if engines.absent(missing) or not prepare_blank_nodes(access, backup, report, former):
             raise
-        changes = update_stack(origin_of(access))
+        changes = _update_unless_slots_must_move(access)
     declared = {node.name for node in origin_of(access).access().inventory.data_nodes}
     for node in missing:
         if node.name not in declared:  # a node that joins under this name later would start closed
             _remove_volume(engines.of(node), node.volume)
-    names = ", ".join(node.name for node in missing if node.name in declared)
-    report(f"created {names or 'no node'} again, closed to applications ({changes})")
+    if names := ", ".join(node.name for node in missing if node.name in declared):
+        report(f"created {names} again, closed to applications ({changes})")
+
+
+def _update_unless_slots_must_move(access: Access) -> str:
+    """Slots cannot move before the restore has ended, so an unfinished change of shards stays unfinished."""
+    try:
+        return update_stack(origin_of(access))
+    except Busy:
+        return f"the update is not complete: run `redis-topologies up --stack {access.inventory.stack}` after the restore"
 
 
 def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> bool:

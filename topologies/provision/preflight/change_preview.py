@@ -60,6 +60,8 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
     if has_consent(plan.stack) and _has_lost_shards(client, state, plan, change):
         # Only the update can give a lost shard a primary. It repeats the checks below before a slot moves or a node leaves.
         return ChangePreview((*_nodes_changed(change), "what moves is decided after the lost data is given up"))
+    if missing := blocking_nodes(plan, change, observation):
+        return ChangePreview((*_nodes_changed(change), f"whether nodes can leave is checked after {', '.join(missing)} started"))
     preview = preview_nodes(plan, change, observation)
     if not observation.answering or preview.problems or not moves_slots(plan, change, observation):
         return preview
@@ -71,6 +73,17 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
     drained = without_slots(observation, departure(observation, declared, leaving), leaving)
     lines, problems = _slot_moves(access, drained, new_primaries)
     return ChangePreview((*preview.lines, *lines), problems, preview.losses)
+
+
+def blocking_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> list[str]:
+    """Missing data nodes of a stack that has no primary for some data, while nodes are leaving. Pure.
+
+    Only the update can create them, so it is not refused. A new number of shards is: the spec before it can still be deployed.
+    """
+    if change.shards not in (None, plan.spec.shard_count) or not observation.answering:
+        return []
+    is_blocked = departure(observation, _declared(plan), _data_nodes(change)).obstacles
+    return [node.name for node in change.joining if not node.is_sentinel] if is_blocked else []
 
 
 def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan, change: ShapeChange) -> bool:
