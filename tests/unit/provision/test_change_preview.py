@@ -111,3 +111,13 @@ def test_servers_are_asked_where_they_are_with_the_certificates_that_they_trust(
     (access,) = asked
     assert (access.credentials.password("admin"), access.inventory.ca) == ("secret", "certificates")
     assert {endpoint(node) for node in access.inventory.nodes} == {("10.0.0.3", 7000)}
+
+
+@pytest.mark.parametrize(("last_shards", "blocking"), [(3, ["node-1-1", "node-1-2"]), (4, [])], ids=["unfinished", "new"])
+def test_only_an_unfinished_change_of_shards_may_create_a_lost_shard(last_shards, blocking) -> None:
+    after, inventory = plan_of(shards=3), inventory_of("cluster", shards=4)
+    lost = tuple(node for node in after.data_nodes if node.shard == 1)
+    change = replace(shape(plan_of(shards=4), after), joining=lost, shards=last_shards)
+    seen = observed(inventory, formed(inventory) | {node.name: silent(node.name) for node in lost})
+    assert change_preview.blocking_nodes(after, change, seen) == blocking
+    assert change_preview.blocking_nodes(after, change, cluster_seen(4)) == []
