@@ -138,5 +138,8 @@ def _remove(site: Site) -> None:
         list(pool.map(remove, site.containers()))
     disks.release(f"redis-{site.name}-")
     site.remove()
+    for name in site.leftovers():  # Docker makes a volume anew, without labels, if an accident removes it during an update
+        if name.endswith("-data"):
+            site.remove_volume(name)
     site.note_file.unlink(missing_ok=True)
     assert not site.leftovers(), f"stack {site.name} left behind: {site.leftovers()}"
