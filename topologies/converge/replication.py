@@ -88,9 +88,9 @@ def _has_nothing_beyond(node: NodeState, origin: NodeState) -> bool:
 def _confirm(primary: NodeState, nodes: list[NodeState], inventory: Inventory) -> list[Action]:
     """Let the only primary accept writes, if its peers agree. After a switchover that died, no script of the node does that."""
     address = inventory.node(primary.name).address
-    followed = {node.replication.primary_address for node in nodes if node.replication and not node.is_primary}
-    if address not in followed:
-        if any(inventory.at(other or "") for other in followed):
+    placed = [node.replication for node in nodes if node.replication and not (node.is_primary or node.is_unplaced)]
+    if all(link.primary_address != address for link in placed):
+        if placed:
             raise CheckFailed(_unsettled(primary, nodes, inventory))
         if not all(node.reachable for node in nodes):
             return []

@@ -60,7 +60,7 @@ def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots]
     declared = {node.name for node in origin_of(access).access().inventory.data_nodes}
     for node in missing:
         if node.name not in declared:  # a node that joins under this name later would start closed
-            _remove_volume(engines.of(node), node.volume)
+            _remove_volume(engines.of(node), node)
     if names := ", ".join(node.name for node in missing if node.name in declared):
         report(f"created {names} again, closed to applications ({changes})")
 
@@ -122,10 +122,12 @@ def _create_closed_volume(client: Any, inventory: Inventory, node: NodeEntry, la
         )
 
 
-def _remove_volume(client: Any, name: str) -> None:
+def _remove_volume(client: Any, node: NodeEntry) -> None:
     """Remove a volume that `_create_closed_volume` has found empty. The update may have removed it already."""
     with contextlib.suppress(NotFound):
-        client.volumes.get(name).remove()
+        volume = client.volumes.get(node.volume)
+        if (volume.attrs["Labels"] or {}).get(f"{LABEL_PREFIX}.node") == node.name:
+            volume.remove()
 
 
 def _create_volume(client: Any, name: str, labels: Mapping[str, str]) -> bool:

@@ -78,7 +78,8 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
 def blocking_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> list[str]:
     """Missing data nodes of a stack that has no primary for some data, while nodes are leaving. Pure.
 
-    Only the update can create them, so it is not refused. A new number of shards is: the spec before it can still be deployed.
+    Only the update can create them, so it must not be refused. There are none while a new number of shards has not been
+    deployed, because other commands can then still create them with the former spec.
     """
     if change.shards not in (None, plan.spec.shard_count) or not observation.answering:
         return []
