@@ -100,6 +100,18 @@ continues_history() {
     grep -qs "^$ENDLESS " "$HISTORIES/$history.reached"
 }
 
+# has_only_branched INFO: true if the server has changed its history by promotions alone. It remembers just one former id, so two
+# promotions between reviews hide the caller's `history`. A full sync would have replaced the pinned files, or be about to.
+has_only_branched() {
+    case $1 in *second_repl_offset:[0-9]*) ;; *) return 1 ;; esac
+    if [ -e "$PINNED/$MANIFEST" ]; then
+        case $1 in *aof_enabled:1*aof_rewrite_in_progress:0*aof_rewrite_scheduled:0*aof_last_bgrewrite_status:ok*) ;; *) return 1 ;; esac
+    else
+        me CONFIG GET repl-diskless-load | grep -q '^disabled' || return
+    fi
+    is_pin_current
+}
+
 # Pins the current files, and keeps the former ones if need be. False while the server cannot say whose data it has.
 # It links before it asks: a full sync in between must not pass for an ordinary rewrite.
 review_pin() {
@@ -114,7 +126,7 @@ review_pin() {
         *role:slave*) now_received=replica ;;
         *) return 1 ;;
     esac
-    if [ ! -e "$DATA/fenced" ] && ! continues_history "$info" "$now_received"; then
+    if [ ! -e "$DATA/fenced" ] && ! continues_history "$info" "$now_received" && ! has_only_branched "$info"; then
         # A cluster moves replicas between shards, so any primary may be the one that has this history.
         [ -e "$HISTORIES/$history.reached" ] || learn_reach "$history" "$PEERS"
         keep_pinned_files "$(verdict_on "$PINNED" "$history")" || return

@@ -192,6 +192,25 @@ def test_a_replica_that_crashes_right_after_each_sync_needs_no_word(create) -> N
     assert_silent(outages)
 
 
+@pytest.mark.parametrize(
+    ("engine", "persistence"),
+    [
+        pytest.param(REDIS, AOF, id="redis-aof"),
+        pytest.param(VALKEY, AOF, id="valkey-aof", marks=pytest.mark.full),
+        pytest.param(REDIS, RDB, id="redis-rdb", marks=pytest.mark.full),
+    ],
+)
+def test_two_promotions_within_a_second_keep_nothing(create, engine, persistence) -> None:
+    outages = create("replication", engine=engine, persistence=persistence)
+    for _ in range(3):
+        for old, new in (("node-1", "node-2"), ("node-2", "node-1")):
+            outages.ask(old, "FAILOVER")
+            outages.await_node(old, lambda node: node.replication.link_up)
+            assert outages.primaries() == [new]
+        settle(outages)
+    assert verdicts(outages) == []
+
+
 def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command(create) -> None:
     outages = create("replication", persistence=AOF)
     stack, folder = outages.stack, "/data/kept/20260101T000000Z"

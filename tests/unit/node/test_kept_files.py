@@ -16,6 +16,7 @@ field() { sed -n "s/^$1://p"; }
 ask() {
     case $2,${4:-} in
         127.0.0.1,INFO) printf '%s\\n' $INFO ;;
+        127.0.0.1,CONFIG) printf '%s\\n' "$6" "${DISKLESS_LOAD:-disabled}" ;;
         127.0.0.1,*) echo "$4 $5" | tee -a "$DATA/asked" ;;
         *) [ -z "$PRIMARY" ] || { printf '%s\\n' role:master $PRIMARY; echo "title $TITLE"; } ;;
     esac
@@ -189,6 +190,42 @@ def test_a_promoted_replica_whose_only_follower_restarts_keeps_no_files(run, tmp
     run("review_pin", INFO=f"{promoted} master_replid:second master_replid2:old")
     run("review_pin", INFO=f"{AFTER} master_replid2:second")
     assert kept(tmp_path) == []
+
+
+TWICE_PROMOTED = f"{AFTER} master_replid2:second second_repl_offset:1001"
+LOGGING = "aof_enabled:1 aof_rewrite_in_progress:0 aof_rewrite_scheduled:0 aof_last_bgrewrite_status:ok"
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "info", "expected"),
+    [
+        ("write 1", f"{LOGGING} {TWICE_PROMOTED}", []),
+        ("new_log 2", f"{LOGGING} {TWICE_PROMOTED}", ["unknown"]),
+        (":", f"{LOGGING} {AFTER} second_repl_offset:-1", ["unknown"]),
+        (":", f"{LOGGING.replace('enabled:1', 'enabled:0')} {TWICE_PROMOTED}", ["unknown"]),
+        (":", f"{LOGGING.replace('progress:0', 'progress:1')} {TWICE_PROMOTED}", ["unknown"]),
+        (":", f"{LOGGING.replace('scheduled:0', 'scheduled:1')} {TWICE_PROMOTED}", ["unknown"]),
+        (":", f"{LOGGING.replace(':ok', ':err')} {TWICE_PROMOTED}", ["unknown"]),
+    ],
+    ids=["same log", "new log", "not promoted", "log is off", "rewrite runs", "rewrite waits", "rewrite failed"],
+)
+def test_two_promotions_between_reviews_keep_a_log_only_if_a_full_sync_may_replace_it(run, meanwhile, info, expected, tmp_path):
+    run(f"new_log 1; write 1; review_pin; {meanwhile}", AOF="yes")
+    run("review_pin", AOF="yes", INFO=info)
+    assert verdicts(tmp_path) == expected
+    assert (tmp_path / "pinned/note").read_text().startswith("new ")
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "load", "expected"),
+    [(":", "disabled", []), ("save after", "disabled", ["before"]), (":", "swapdb", ["before"])],
+)
+def test_two_promotions_between_reviews_keep_a_snapshot_only_if_a_full_sync_may_have_run(
+    run, meanwhile, load, expected, tmp_path
+):
+    run(f"save before; review_pin; {meanwhile}")
+    run("review_pin", INFO=TWICE_PROMOTED, DISKLESS_LOAD=load)
+    assert kept(tmp_path) == expected
 
 
 def test_a_switchover_right_after_the_full_sync_does_not_hide_the_history(run, tmp_path: Path) -> None:
