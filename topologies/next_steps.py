@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 PROGRAM = "redis-topologies"
-CONSENTS = re.compile(r"--accept-loss\b|--abandon\b|--data[ =]delete\b|change\.accept_loss=true\b")
+CONSENTS = re.compile(r"--accept-loss\b|--abandon\b|--data[ =]delete\b|change\.accept_loss=true\b| volume rm ")
 """What a user must type before any command gives up data."""
 
 _QUOTED = rf"`(?P<quoted>(?:{PROGRAM}|docker) [^`]+)`"

@@ -14,10 +14,11 @@ from docker.errors import APIError
 
 from tests.unit.observations import inventory_of, observed, server
 from tests.unit.projects import program
-from topologies.errors import Busy, ExitCode, InvalidInput, NotOurs, ToolkitError, UsageError
+from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, NotOurs, ToolkitError, UsageError
 from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
 from topologies.hosts.labelled_stacks import LabelledStack
+from topologies.next_steps import NextStep, advice_in
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import bring_up, other_owners, recovery
 from topologies.provision.lifecycle import take_down as module
@@ -41,7 +42,8 @@ class Engine:
         """What had been done when the migration into a stack was given up."""
         self.forgotten: list[str] = []
         self.namesakes: list[LabelledStack] = []
-        self.api = self
+        self.by_name: list[dict[str, Any]] = []
+        self.api, self.address = self, "ssh://host"
         container = SimpleNamespace(
             status="running",
             labels={},
@@ -55,6 +57,8 @@ class Engine:
         return [entry]
 
     def volumes(self, filters: dict[str, list[str]]) -> dict[str, Any]:
+        if "name" in filters:
+            return {"Volumes": self.by_name}
         if "remove volume" in self.done or "redis-topologies.stack=far" in filters["label"]:
             return {"Volumes": []}
         return {"Volumes": self._found(filters, {"Name": "data"})}
@@ -142,6 +146,22 @@ def test_the_stack_of_another_state_is_not_reported_as_taken_down(engine: Engine
     assert engine.done == []
 
 
+def test_volumes_of_nodes_that_lack_the_labels_are_named_and_not_deleted(engine: Engine, capsys) -> None:
+    unlabelled = ["redis-cluster-node-1-2-data", "redis-cluster-sentinel-1-data"]
+    engine.by_name = [
+        *({"Name": name, "Labels": None} for name in (*unlabelled, "redis-cluster-node-1-node-1-data", "redis-cluster-backup")),
+        {"Name": "redis-cluster-node-2-1-data", "Labels": {"redis-topologies.owner": "another"}},
+    ]
+    assert take_down(cluster(), "keep") == ExitCode.OK
+    assert f"kept the volumes data, {', '.join(unlabelled)};" in capsys.readouterr().out
+    for _ in range(2):
+        with pytest.raises(CheckFailed) as left:
+            take_down(cluster(), "delete")
+        assert advice_in(str(left.value)) == (NextStep(f"docker -H ssh://host volume rm {' '.join(unlabelled)}", True),)
+    assert engine.done.count("remove volume") == 1
+    assert "no data volume" not in capsys.readouterr().out
+
+
 def test_a_stack_with_the_only_complete_copy_is_not_taken_down(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(_: str) -> None:
         raise UsageError("a return was interrupted")
@@ -164,6 +184,10 @@ def test_a_program_that_gives_its_stacks_up_ends_migrations_into_them(
     assert module.take_down_program(program(tmp_path), "delete") == ExitCode.OK
     assert engine.given_up == {"shop-ci-cache": ["remove volume"]}
     assert engine.forgotten == ["shop-ci-cache"]
+
+    engine.by_name = [{"Name": "redis-shop-ci-cache-node-1-data", "Labels": {}}]
+    with pytest.raises(CheckFailed, match="volume rm redis-shop-ci-cache-node-1-data"):
+        module.take_down_program(program(tmp_path), "delete")
 
 
 def test_a_preview_deletes_no_kept_data(engine: Engine, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -37,6 +37,7 @@ from topologies.provision.lifecycle.recovery import (
     remove_unknown,
     volumes_of,
 )
+from topologies.provision.lifecycle.unlabelled_volumes import require_none_left, unlabelled_volumes
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
 from topologies.pulumi_cli.failures import NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
@@ -62,8 +63,8 @@ LEAVE_NOTHING = ("pulumi:providers:", CREDENTIALS_TYPE)
 def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run: bool = False) -> int:
     """Run `pulumi destroy` with `options` on the user's terminal; returns one of our exit codes.
 
-    Raises Busy while another process changes the stack, NotOurs if it belongs to another Pulumi state, and UsageError if data
-    that is to be kept would be lost.
+    Raises Busy while another process changes the stack, NotOurs if it belongs to another Pulumi state, UsageError if data
+    that is to be kept would be lost, and CheckFailed if data that is to be deleted is left.
     """
     with stack.locks.hold(UPDATE):
         is_known = stack.home.exists()
@@ -90,6 +91,8 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run
             remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
         if not is_preview:
             _handle_volumes(engines, stack, data, f"redis-topologies down --stack {stack} --data delete")
+            if data == "delete":
+                require_none_left(engines, [stack.name])
     return ExitCode.OK
 
 
@@ -184,8 +187,10 @@ def _destroy_program(
         return code
     for stack, owner in owners.items():
         _handle_volumes(engines, stack, data, delete, owner)
-    if data == "delete" and not owners:
-        print("down: no data volume of this program was found")
+    if data == "delete":
+        require_none_left(engines, [stack.name for stack in owners])
+        if not owners:
+            print("down: no data volume of this program was found")
     return code
 
 
@@ -298,8 +303,9 @@ def _handle_volumes(
     Without any, end a migration into the stack.
     """
     names = volumes_of(engines, stack, owner)
-    if names and data == "keep":
-        print(f"down: kept the volumes {', '.join(names)}; `redis-topologies up --stack {stack}` uses them again")
+    unlabelled = [name for client in engines for name in unlabelled_volumes(client, stack.name)]
+    if data == "keep" and (left := sorted({*names, *unlabelled})):
+        print(f"down: kept the volumes {', '.join(left)}; `redis-topologies up --stack {stack}` uses them again")
         print(f"down: to delete them: {delete}")
         return
     for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:
@@ -314,7 +320,7 @@ def _handle_volumes(
     if data == "delete":
         if others := [name for found in namesakes(engines, stack.name) for name in found.volumes]:
             _report(f"these volumes have the label of another owner, so they stay: {', '.join(others)}")
-        elif not names:
+        elif not (names or unlabelled):
             _report(f"no data volume of stack {stack} is left")
         kept.forget(stack.home, stack.name)
         forget_engine(stack.name, owner or stack.owner)
