@@ -38,7 +38,6 @@ def values(access: Access, name: str) -> dict[str, str]:
     return found
 
 
-@pytest.mark.release
 def test_a_live_parameter_is_set_on_every_node_and_restarts_none(stack: Stack, access: Access) -> None:
     before = run_ids(access)
     stack.configure(**{f"parameters.{LIVE}": "7"})
@@ -47,7 +46,6 @@ def test_a_live_parameter_is_set_on_every_node_and_restarts_none(stack: Stack, a
     assert run_ids(access) == before
 
 
-@pytest.mark.release
 def test_a_boot_parameter_restarts_every_node_in_place_and_loses_nothing(stack: Stack, access: Access) -> None:
     before, ids = run_ids(access), {c.name: c.id for c in stack.containers()}
     kept = fill(access, "before")

@@ -79,7 +79,6 @@ def told_by_sentinels(access: Access) -> list[tuple[str, str]]:
     return found
 
 
-@pytest.mark.release
 def test_a_standalone_node_becomes_replication_then_sentinel_and_comes_back(make: Make) -> None:
     stack = make(STANDALONE)
     ledger = fill(stack.access(), "before", KEYS)

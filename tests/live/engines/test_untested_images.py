@@ -59,7 +59,6 @@ def test_the_trial_starts_a_sentinel_too():
         assert "does not start as a sentinel: no such mode" in trial_of(image, topology="sentinel")
 
 
-@pytest.mark.release
 def test_a_cluster_moves_to_a_server_that_protects_its_bus_but_not_to_one_that_would_not_start(tmp_path, pytestconfig):
     spec = {"topology": "cluster", "engine": {"version": "8.8"}, "memory": {"maxmemory": "64mb"}}
     with (

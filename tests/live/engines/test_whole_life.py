@@ -116,9 +116,9 @@ def live_on(stack: Stack, server, folder: Path) -> None:
 
 
 def as_parameter(server):
-    """The release suite has the oldest and the newest version of Redis and of Valkey."""
+    """The release suite has the oldest version of Redis, and the newest one of Redis and of Valkey."""
     family = [other for other in TESTED if other.name == server.name]
-    marks = [pytest.mark.release] if server in (family[0], family[-1]) else []
+    marks = [pytest.mark.release] if server in (TESTED[0], family[-1]) else []
     return pytest.param(server, id=f"{server.name}-{server.version}", marks=marks)
 
 

@@ -12,7 +12,7 @@ from topologies.health.examination import examine_now
 from topologies.servers.node_connections import node_client
 from topologies.waiting import Wait
 
-pytestmark = [pytest.mark.live, pytest.mark.release]
+pytestmark = pytest.mark.live
 
 SPEC = {"topology": "replication", "replicas": 1, "replication": {"backlog": "1mb", "replica_buffer": "1mb"}}
 

@@ -20,7 +20,7 @@ from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.announcements import announced_operation
 from topologies.switchover import switchover
 
-pytestmark = [pytest.mark.full, pytest.mark.release]
+pytestmark = pytest.mark.full
 STEADY_SECONDS, HANG_SECONDS = 5, 150
 
 

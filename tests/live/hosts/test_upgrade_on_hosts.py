@@ -10,7 +10,7 @@ from topologies.health.guarantees import host_loss_problems
 from topologies.health.observation import observe
 from topologies.switchover import switchover
 
-pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.may_skip]
+pytestmark = [pytest.mark.full, pytest.mark.may_skip]
 HANG_SECONDS = 150
 
 

@@ -48,7 +48,6 @@ def await_election(outages: Outages, since: float) -> None:
     wait_until("an election", missing, SETTLE_SECONDS)
 
 
-@pytest.mark.release
 def test_sentinels_do_not_promote_a_stale_replica(create) -> None:
     outages = create("sentinel")
     return_with_stale_replica(outages, "node-3", *outages.sentinels)
@@ -63,7 +62,7 @@ def test_sentinels_do_not_promote_a_stale_replica(create) -> None:
 @pytest.mark.parametrize(
     "engine",
     [
-        pytest.param({}, id="default", marks=pytest.mark.release),
+        pytest.param({}, id="default"),
         pytest.param({"name": "redis", "version": "7.0"}, id="redis-7.0", marks=pytest.mark.full),
         pytest.param({"name": "valkey", "version": "9.1"}, id="valkey-9.1", marks=pytest.mark.full),
     ],

@@ -16,7 +16,6 @@ from topologies.hosts.docker_client import address_of
 from topologies.hosts.images.image_recipes import ENDPOINT_IMAGE
 from topologies.plan.nodes import CLIENT_IMAGE
 
-pytestmark = pytest.mark.release
 COMMAND = "redis-topologies"
 OPTIONS = (
     "--log-opt=max-size=50m", "--log-opt=max-file=3", "--log-opt=compress=true", "--userns-remap=nobody:nogroup",

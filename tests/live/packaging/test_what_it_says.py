@@ -13,7 +13,6 @@ from tests.live.plain_source import plain_source
 from tests.live.programs import remove_components
 from topologies.errors import ExitCode
 
-pytestmark = pytest.mark.release
 COMMAND = "redis-topologies"
 NOISE = ("unhandled", "tries again", "update failed", "Traceback", "RuntimeError", "[redis-topologies]", "stops here", "error:")
 PASSWORD = "the p@ss:word"

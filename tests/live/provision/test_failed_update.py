@@ -1,7 +1,5 @@
 """`--continue-on-error` does not carry a rolling replacement past a node that must stay."""
 
-import pytest
-
 from tests.live.harness import deployed_stack
 from topologies.servers.application_client import application_client
 
@@ -9,7 +7,6 @@ SPEC = {"topology": "cluster", "replicas": 0, "persistence": {"policy": "none"}}
 KEY_OF_FIRST_SHARD = "b"
 
 
-@pytest.mark.release
 def test_a_refusal_is_a_sentence_and_later_nodes_and_the_outputs_stay(tmp_path, pytestconfig):
     with deployed_stack("failed", SPEC, tmp_path, pytestconfig) as stack:
         with application_client(stack.access()) as client:

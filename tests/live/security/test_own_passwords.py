@@ -51,9 +51,7 @@ def containers(stack):
     return engine().containers.list(all=True, filters={"label": f"redis-topologies.stack={stack}"})
 
 
-@pytest.mark.parametrize(
-    "server", [pytest.param("redis", marks=pytest.mark.release), pytest.param("valkey", marks=pytest.mark.full)]
-)
+@pytest.mark.parametrize("server", ["redis", pytest.param("valkey", marks=pytest.mark.full)])
 def test_a_password_from_a_file_through_a_change_and_a_leak(installation, server):
     user, stack, printed = new_user(installation, wheel_of(installation)), fresh_name("own"), []
     user.env.pop("REPORT", None)  # make exports an empty variable of this name

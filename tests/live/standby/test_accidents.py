@@ -35,11 +35,7 @@ SHAPES = {
     "sentinel": {"topology": "sentinel", "sentinel": SOURCE["sentinel"]},
 }
 ENGINES = {"redis": "8.8", "valkey": "9.1"}
-IN_RELEASE = ("redis", "standalone", "replication")
-PAIRS = [
-    pytest.param(pair, id="-".join(pair), marks=[pytest.mark.full, *([pytest.mark.release] if pair == IN_RELEASE else [])])
-    for pair in itertools.product(ENGINES, SHAPES, SHAPES)
-]
+PAIRS = [pytest.param(pair, id="-".join(pair), marks=pytest.mark.full) for pair in itertools.product(ENGINES, SHAPES, SHAPES)]
 TTL_SECONDS = 8
 GUIDE = ROOT / "docs/guide/standby.md"
 NUMBER = re.compile(r"\d+([.,]\d+)*")
