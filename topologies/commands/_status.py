@@ -18,6 +18,7 @@ from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
 from topologies.health.node_summary import summarize_nodes
 from topologies.health.observation import Observation, look
+from topologies.health.paused_writes import with_paused_writes
 from topologies.health.problem_types import UP, PlainProblem, Problem, StackState
 from topologies.health.stored_copies import KeptListing, list_kept_files, stale_copies, with_kept_files
 from topologies.health.verdict import StackVerdict
@@ -145,6 +146,7 @@ def judge(fleet: Fleet, access: Access, observation: Observation, kept: Future[K
     if judged.state is not StackState.OK:
         ages = (copy.describe(observation.at) for copy in stale_copies(observation, access.inventory).values() if copy.keys)
         judged = replace(judged, warnings=(*judged.warnings, *ages))
+    judged = with_paused_writes(judged, fleet, observation)
     running = [node.name for node in observation.answering]
     judged = with_kept_files(judged, kept.result() if kept else list_kept_files(access.inventory, running))
     if can_be_site(declared):
