@@ -19,8 +19,13 @@ pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.separate(second
 
 
 def assert_nothing_is_found(scenario: Scenario, folder: Path) -> None:
-    print(f"{scenario.text}The logs are in {folder}")
-    assert [str(finding) for finding in judge(play(scenario, ROOT, folder))] == []
+    """The logs are printed, because pytest deletes the folder when a few more steps of the release suite have run."""
+    print(scenario.text)
+    try:
+        assert [str(finding) for finding in judge(play(scenario, ROOT, folder))] == []
+    finally:
+        for log in sorted(folder.iterdir()):
+            print(f"==> {log.name} <==\n{log.read_text()}")
 
 
 @pytest.mark.parametrize("file", SAVED, ids=lambda file: file.stem)
