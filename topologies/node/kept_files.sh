@@ -3,6 +3,7 @@
 # A server gives no warning before a full sync. So PINNED always has hard links to its files: they take no space, grow with the append-only
 # file, and outlive its deletion. When the server turns up with an unrelated replication id, that folder moves to KEPT.
 . "$scripts/history.sh"
+. "$scripts/log_holes.sh"
 PINNED=$DATA/pinned
 KEPT=$DATA/kept # read by topologies/health/stored_copies.py
 RUNNING=$DATA/running # exists from a start until a clean stop
@@ -66,6 +67,8 @@ is_decided() {
     read -r verdict _ 2>/dev/null < "$1/verdict" && { [ "$verdict" = covered ] || [ "$verdict" = merged ]; }
 }
 
+free_kilobytes() { df -Pk "$DATA" | tail -n 1 | tr -s ' ' | cut -d ' ' -f 4 | grep -xE '[0-9]+' || echo "$ENDLESS"; }
+
 # Copies that are settled go when there are too many, the oldest first. Others go only when the disk has less free space than the live files
 # take for each copy: the largest last, because after a wrong promotion the later copies are those of the smaller data set. Their folders
 # stay, so that a person still learns of the loss.
@@ -78,8 +81,7 @@ prune_kept_files() {
         done
         [ $# -gt 0 ] || return 0
         live_kb=$(du -skc "$DATA/appendonlydir" "$DATA/dump.rdb" 2>/dev/null | tail -n 1 | cut -f 1)
-        free_kb=$(df -Pk "$DATA" | tail -n 1 | tr -s ' ' | cut -d ' ' -f 4)
-        case $free_kb in '' | *[!0-9]*) free_kb=$ENDLESS ;; esac
+        free_kb=$(free_kilobytes)
         if [ "$free_kb" -ge $(($# * live_kb)) ]; then
             [ $# -gt "$MOST_KEPT" ] && [ -n "$settled" ] || return 0
         elif [ -z "$settled" ]; then
@@ -182,6 +184,7 @@ review_files() {
         [ "$history" = unknown ] || [ -e "$HISTORIES/$history.reached" ] || learn_reach "$history" "$SHARD_PEERS"
     fi
     prune_kept_files
+    rewrite_log_with_hole
     back_up_cluster_state
     signal_to_monitoring
     return 0

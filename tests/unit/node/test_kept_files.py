@@ -266,6 +266,28 @@ def test_a_crash_is_signalled_once(run, ending: str, expected: str, tmp_path: Pa
     assert (tmp_path / "asked").read_text() == expected
 
 
+WRITING = "aof_enabled:1 aof_rewrite_in_progress:0 aof_rewrite_scheduled:0 aof_last_write_status:ok"
+
+
+@pytest.mark.parametrize(
+    ("info", "free_kb", "rewrites"),
+    [
+        (f"{WRITING} aof_current_size:95 aof_base_size:45", "9000", 1),
+        (f"{WRITING} aof_current_size:50 aof_base_size:0", "9000", 1),
+        (f"{WRITING} aof_current_size:145 aof_base_size:45", "9000", 0),
+        (f"{WRITING} aof_current_size:100 aof_base_size:0", "9000", 0),
+        (f"{WRITING} aof_current_size:95 aof_base_size:45", "0", 0),
+        (f"{WRITING.replace(':ok', ':err')} aof_current_size:95 aof_base_size:45", "9000", 0),
+        (f"{WRITING.replace('progress:0', 'progress:1')} aof_current_size:95 aof_base_size:45", "9000", 0),
+    ],
+    ids=["hole", "hole after the first base", "whole", "whole after the first base", "no room", "still full", "rewrite runs"],
+)
+def test_a_log_that_is_larger_than_the_server_says_is_rewritten_once(run, info: str, free_kb: str, rewrites: int) -> None:
+    server = 'me() { echo "$1" >> "$DATA/asked"; echo Background; }; touch "$DATA/asked"; new_log 1; write 2'
+    asked = run(f'{server}; rewrite_log_with_hole; rewrite_log_with_hole; cat "$DATA/asked"', INFO=info, FREE_KB=free_kb)
+    assert asked.split() == ["BGREWRITEAOF"] * rewrites
+
+
 def make_folders(data: Path, settled: str) -> None:
     (data / "dump.rdb").write_bytes(os.urandom(100_000))
     for name in "12345":
