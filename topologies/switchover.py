@@ -468,7 +468,7 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
             raise CheckFailed(f"{switch.to.name} refused its promotion: {refusal}")
         _release_endpoints(fleet, inventory, switch, switch.to)
         if old is not None:
-            _follow(fleet, old, switch.to, save=False)
+            _demote(fleet, old, switch.to)
         refusal = _first_refusal(new, [accept_writes, ("CONFIG", "REWRITE")])
         for node in inventory.data_nodes:
             if node != switch.to:
@@ -499,13 +499,24 @@ def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: 
         log.warning("clients of the endpoint may be told READONLY for a moment: %s", error)
 
 
-def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry, save: bool = True) -> None:
+def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry) -> None:
     """Let a node follow `primary`. One that is down or loading learns of it when it starts (topologies/node/role.sh)."""
     try:
         link = fleet.links[node.name]
         link.ensure_ours()
         link.ask("REPLICAOF", primary.address, primary.port)
-        if save:
-            link.ask("CONFIG", "REWRITE")
+        link.ask("CONFIG", "REWRITE")
     except Unreachable:
         return
+
+
+def _demote(fleet: Fleet, old: NodeEntry, primary: NodeEntry) -> None:
+    """Let the old primary follow, and end its pause in the same write: a paused replica applies nothing from its primary."""
+    try:
+        link = fleet.links[old.name]
+        link.ensure_ours()
+        refusal = _first_refusal(link, [("REPLICAOF", primary.address, primary.port), ("CLIENT", "UNPAUSE")])
+    except Unreachable:
+        return
+    if refusal:
+        raise refusal
