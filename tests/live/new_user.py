@@ -10,6 +10,9 @@ from pathlib import Path
 from tests.live.harness import ROOT, engine, fresh_name
 from tests.live.programs import Program, remove_components
 from tests.live.shown_output import examples_in, missing_lines
+from topologies.drills.events import Fault
+from topologies.drills.history import read_history
+from topologies.drills.runner import HISTORY
 
 IS_ROOT = os.geteuid() == 0
 NOBODY = {"umask": 0o077} | ({"user": "nobody", "group": "nogroup", "extra_groups": ["docker"]} if IS_ROOT else {})
@@ -55,6 +58,13 @@ def wheel_of(installation: Path) -> str:
     return str(wheel)
 
 
+def killed_last(report: Path) -> str:
+    """The target in a drill's report. On a machine that stalls, the drill runs again, and then kills the first successor."""
+    faults = (record for record in read_history(report / HISTORY) if isinstance(record, Fault))
+    ((name,),) = {fault.targets for fault in faults if fault.stage == "inject"}
+    return name
+
+
 def follow_tutorial(user: Program) -> None:
     """Run the commands of docs/tutorial.md as they stand there, and check what it says about them."""
     stack = fresh_name("shop")
@@ -78,7 +88,8 @@ def follow_tutorial(user: Program) -> None:
     assert "started node-3-2" in progress and "gets slots" in progress and address in progress, progress
     assert not re.search(f"Gate|carrier|{password}", progress), progress
     assert "met: " in printed["drill run crash-primary"]
-    assert re.search(r"node-\d-2 +primary", printed["status"]), printed["status"]
+    killed = killed_last(user.folder / "reports" / f"{stack}-crash-primary")
+    assert re.search(rf"{killed} +replica of", printed["status"]), printed["status"]
     assert (printed["cli DEL greeting"], printed["cli GET greeting"]) == ("1\n", "hello\n")
     log = Path(user.env["HOME"], ".local/state/redis-topologies/log/redis-topologies.log").read_text()
     assert "pulumi up" in log and password not in log
