@@ -309,8 +309,6 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         if old is not None:
             _release_endpoints(fleet, inventory, switch, new)
             _follow(fleet, old, new)  # sentinels would do so only after four publish periods, about 10 s
-            if planned:
-                _resume_writes(fleet, old)  # it refuses writes now, so waiting clients look for the new primary
         return _confirm(fleet, switch, new)
     finally:
         if old is not None and planned:
@@ -468,7 +466,7 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
             raise CheckFailed(f"{switch.to.name} refused its promotion: {refusal}")
         _release_endpoints(fleet, inventory, switch, switch.to)
         if old is not None:
-            _demote(fleet, old, switch.to)
+            _follow(fleet, old, switch.to, save=False)  # nobody accepts writes yet, so the disk is not awaited
         refusal = _first_refusal(new, [accept_writes, ("CONFIG", "REWRITE")])
         for node in inventory.data_nodes:
             if node != switch.to:
@@ -499,23 +497,16 @@ def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: 
         log.warning("clients of the endpoint may be told READONLY for a moment: %s", error)
 
 
-def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry) -> None:
-    """Let a node follow `primary`. One that is down or loading learns of it when it starts (topologies/node/role.sh)."""
+def _follow(fleet: Fleet, node: NodeEntry, primary: NodeEntry, *, save: bool = True) -> None:
+    """Let a node follow `primary`. One that is down or loading learns of it when it starts (topologies/node/role.sh).
+
+    The same write ends the node's pause, because a paused replica applies nothing from its primary.
+    """
+    commands: list[Command] = [("REPLICAOF", primary.address, primary.port), ("CLIENT", "UNPAUSE")]
     try:
         link = fleet.links[node.name]
         link.ensure_ours()
-        link.ask("REPLICAOF", primary.address, primary.port)
-        link.ask("CONFIG", "REWRITE")
-    except Unreachable:
-        return
-
-
-def _demote(fleet: Fleet, old: NodeEntry, primary: NodeEntry) -> None:
-    """Let the old primary follow, and end its pause in the same write: a paused replica applies nothing from its primary."""
-    try:
-        link = fleet.links[old.name]
-        link.ensure_ours()
-        refusal = _first_refusal(link, [("REPLICAOF", primary.address, primary.port), ("CLIENT", "UNPAUSE")])
+        refusal = _first_refusal(link, [*commands, ("CONFIG", "REWRITE")] if save else commands)
     except Unreachable:
         return
     if refusal:

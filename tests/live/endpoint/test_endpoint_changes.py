@@ -44,7 +44,7 @@ def test_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
 @pytest.mark.parametrize("is_demoted", [False, True], ids=["two primaries", "after the demotion"])
 def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is_demoted):
     stack.up().ok()
-    access, demote = stack.access(), switchover._demote
+    access, demote = stack.access(), switchover._follow
     (name,) = {"node-1", "node-2"} - {primary_of(access)}
 
     def die(*arguments, **options):
@@ -52,7 +52,7 @@ def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is
             demote(*arguments, **options)
         raise SystemExit
 
-    monkeypatch.setattr(switchover, "_demote", die)
+    monkeypatch.setattr(switchover, "_follow", die)
     with Writers(stack) as writers, Fleet(access) as fleet:
         writers.go_on()
         client_of(stack).set("brief", 1, px=500)
