@@ -103,13 +103,16 @@ ZERO_TAIL_BYTES=65536
 aof_checker() { command -v redis-check-aof || command -v valkey-check-aof; }
 rdb_checker() { command -v redis-check-rdb || command -v valkey-check-rdb; }
 
+# readable_bytes LOG: where its first damage begins, or its size. Empty if the checker does not say.
+readable_bytes() { "$(aof_checker)" "$1" 2>/dev/null < /dev/null | sed -n 's/.*ok_up_to=\([0-9]*\),.*/\1/p'; }
+
 cut_zero_tail() {
-    local checker log good size
-    checker=$(aof_checker) || return 0
+    local log good size
+    aof_checker > /dev/null || return 0
     for log in "$DATA"/appendonlydir/*.incr.aof; do
         # shellcheck disable=SC2015 # both are tests
         [ -s "$log" ] && [ "$(tail -c 1 "$log" | tr -d '\000' | wc -c)" -eq 0 ] || continue
-        good=$("$checker" "$log" 2>/dev/null < /dev/null | sed -n 's/.*ok_up_to=\([0-9]*\),.*/\1/p')
+        good=$(readable_bytes "$log")
         size=$(wc -c < "$log")
         if [ -n "$good" ] && [ $((size - good)) -le "$ZERO_TAIL_BYTES" ] && truncate -s "$good" "$log"; then
             say "${log##*/} ended in zeros, as after a loss of power: its last $((size - good)) bytes are cut off"
@@ -156,6 +159,12 @@ primary_to_copy() {
     [ -n "$primary" ] && [ "$(ask admin "$primary" "$PORT" CLUSTER MYID)" = "$id" ] && echo "$primary"
 }
 
+new_damaged_folder() {
+    local folder
+    folder=$DATA/damaged-$(date -u +%Y%m%dT%H%M%SZ)
+    mkdir -p "$folder" && echo "$folder"
+}
+
 # Runs after a failed start. A replica puts its damaged files aside, and copies everything from its primary when it starts again. They
 # are kept, and nothing is touched where they may be the only copy: that is for a person to decide.
 set_aside_damaged_files() {
@@ -167,8 +176,7 @@ set_aside_damaged_files() {
         say "$damaged is damaged, and there is no primary to copy the data from: nothing was changed. Promote a replica, restore a backup or mend the file; see docs/guide/trouble.md"
         return 0
     fi
-    aside=$DATA/damaged-$(date -u +%Y%m%dT%H%M%SZ)
-    mkdir -p "$aside" || return 0
+    aside=$(new_damaged_folder) || return 0
     for file in dump.rdb appendonlydir; do [ ! -e "$DATA/$file" ] || mv "$DATA/$file" "$aside/" || return; done
     rm -rf "$DATA/pinned" # links to the same files (kept_files.sh)
     say "$damaged is damaged: all data files are kept in $aside, and this node copies its data from $primary"

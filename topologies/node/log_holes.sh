@@ -1,5 +1,6 @@
 # After a partial write to a full disk, a server truncates its append-only file but keeps its position in it. Its next write then leaves a
 # hole of zeros, and the file cannot be loaded any more. The server does not count that hole, and a rewrite from its memory removes it.
+# If the server ends before that, the hole is cut out of the file. No write is missing there, because the server has repeated the partial one.
 
 # How much larger the log is than the server says. False while that cannot be compared. The files are measured first, because they grow.
 uncounted_bytes() {
@@ -25,4 +26,40 @@ rewrite_log_with_hole() {
     [ "$free_kb" -gt $(($(log_bytes "$DATA") / 1024)) ] && me BGREWRITEAOF | grep -q '^Background' || return 0
     is_hole_known=yes
     say "a full disk has left a hole of $hole bytes in the append-only file: rewriting it"
+}
+
+# zeros_at FILE OFFSET: how many zeros stand there before another byte. False if there are none, or nothing follows them.
+zeros_at() {
+    local other
+    other=$(tail -c +$(($2 + 1)) "$1" | cmp -l - /dev/zero 2>/dev/null | head -n 1 | sed 's/^ *//; s/ .*//')
+    [ "${other:-0}" -gt 1 ] && echo $((other - 1))
+}
+
+# close_first_hole LOG: false unless zeros stand between two whole commands. Other damage has destroyed writes, so a person must decide.
+# The first original stays in the caller's `aside`. A kill leaves the old or the new file.
+close_first_hole() {
+    local begin zeros closed="$DATA/appendonlydir/temp-closed" pinned="$PINNED/appendonlydir/${1##*/}" readable
+    begin=$(readable_bytes "$1") && [ -n "$begin" ] && zeros=$(zeros_at "$1" "$begin") || return
+    if ! { head -c "$begin" "$1" && tail -c +$((begin + zeros + 1)) "$1"; } 2>/dev/null > "$closed"; then
+        rm -f "$closed"
+        say "${1##*/} may have a hole from a full disk, but there is no room for a copy without it: make room for $(wc -c < "$1") bytes"
+        return 1
+    fi
+    readable=$(readable_bytes "$closed")
+    [ "${readable:-0}" -gt "$begin" ] || { rm -f "$closed" && return 1; }
+    touch -r "$1" "$closed" && sync "$closed" || return # its time is the age of this copy of the data
+    [ -n "$aside" ] || aside=$(new_damaged_folder) || return
+    [ -e "$aside/${1##*/}" ] || ln "$1" "$aside/" || return
+    [ ! "$pinned" -ef "$1" ] || ln -f "$closed" "$pinned" || return
+    mv "$closed" "$1" && say "${1##*/} had a hole of $zeros zeros at byte $begin, as after a full disk: it is cut out, and the original is in $aside"
+}
+
+# Runs after a failed start. True if it has changed a file, so that the next start may succeed.
+close_log_holes() {
+    local log aside='' has_closed=''
+    [ "$(last_append_only)" = yes ] && aof_checker > /dev/null || return
+    for log in $(log_files "$DATA" '*.incr.aof'); do
+        while close_first_hole "$log"; do has_closed=yes; done
+    done
+    [ -n "$has_closed" ]
 }

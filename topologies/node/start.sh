@@ -60,7 +60,7 @@ after_crash() {
     stopping=yes # there is no server left to hand over
     stop_watcher
     fail_over_after_crash
-    [ "$status" -ne 1 ] || set_aside_damaged_files # a server that cannot load its data exits with 1
+    [ "$status" -ne 1 ] || close_log_holes || set_aside_damaged_files # a server that cannot load its data exits with 1
 }
 
 [ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"

@@ -18,9 +18,10 @@ def await_rewrites(outages, count):
     wait_until(f"rewrite {count}", missing, SETTLE_SECONDS)
 
 
-@pytest.mark.parametrize("engine", [{"version": "7.0"}, {"name": "valkey", "version": "9.1"}], ids=["redis", "valkey"])
-def test_the_hole_of_a_partial_write_is_gone_before_the_next_start(engine, tmp_path, pytestconfig):
-    with throw_away_stack("holes", {"topology": "standalone", "engine": engine}, tmp_path, pytestconfig) as stack:
+@pytest.fixture(params=[{"version": "7.0"}, {"name": "valkey", "version": "9.1"}], ids=["redis", "valkey"])
+def outages(request, tmp_path):
+    """A standalone server whose disk has filled up in the middle of a write."""
+    with throw_away_stack("holes", {"topology": "standalone", "engine": request.param}, tmp_path, request.config) as stack:
         volume = f"redis-{stack.name}-node-1-data"
         disks.make_small([volume])
         try:
@@ -32,14 +33,32 @@ def test_the_hole_of_a_partial_write_is_gone_before_the_next_start(engine, tmp_p
             disks.fill(volume)
             outages.ask("node-1", "SET", "during", "x" * 20_000)
             outages.await_node("node-1", lambda node: not node.info.persistence.aof_last_write_ok)
-            disks.free(volume)
-            outages.await_node("node-1", lambda node: node.info.persistence.aof_last_write_ok)
-            outages.ask("node-1", "SET", "after", "x")
-
-            await_rewrites(outages, 2)
-            outages.kill("node-1")
-            outages.start("node-1")
-            stack.wait_healthy(outages.access, SETTLE_SECONDS)
-            assert outages.ask("node-1", "MGET", "before", "after") == ["x", "x"]
+            yield outages
         finally:
             disks.release(volume)
+
+
+def make_room(outages):
+    disks.free(outages.inventory.node("node-1").volume)
+    outages.await_node("node-1", lambda node: node.info.persistence.aof_last_write_ok)
+    outages.ask("node-1", "SET", "after", "x")
+
+
+def log_after_a_crash(outages):
+    outages.kill("node-1")
+    outages.start("node-1")
+    outages.stack.wait_healthy(outages.access, SETTLE_SECONDS)
+    assert outages.ask("node-1", "MGET", "before", "during", "after") == ["x", "x" * 20_000, "x"]
+    return outages.stack.container("node-1").logs().decode()
+
+
+def test_a_running_server_rewrites_the_hole_of_a_partial_write(outages):
+    make_room(outages)
+    await_rewrites(outages, 2)
+    assert "it is cut out" not in log_after_a_crash(outages)
+
+
+def test_the_hole_is_cut_out_if_the_server_ends_before_that(outages):
+    outages.run("node-1", 'kill "$(cat /tmp/node/watcher)" && echo finished > /tmp/node/watcher')
+    make_room(outages)
+    assert "it is cut out" in log_after_a_crash(outages)
