@@ -43,6 +43,7 @@ def test_the_url_follows_a_switchover_and_a_handover_without_readonly(stack):
 
 @pytest.mark.parametrize("is_demoted", [False, True], ids=["two primaries", "after the demotion"])
 def test_up_ends_a_switchover_that_died_and_loses_nothing(stack, monkeypatch, is_demoted):
+    stack.write_spec({**SPEC, "endpoint": {}})  # without one, plain `pulumi up` leaves the URL at the demoted node
     stack.up().ok()
     access, demote = stack.access(), switchover._follow
     (name,) = {"node-1", "node-2"} - {primary_of(access)}
