@@ -75,7 +75,8 @@ def current_connection(stack: Stack, user: str) -> dict[str, Any]:
 def summary(connection: Mapping[str, Any], side: str) -> str:
     """Format the connection as readable text, with the password masked."""
     client = CLIENT_HINTS[connection["topology"]]
-    if connection[side].get("address_remap") and connection["topology"] in ("sentinel", "cluster"):
+    needs_map = any(announced != place for announced, place in connection[side].get("address_remap", {}).items())
+    if needs_map and connection["topology"] in ("sentinel", "cluster"):
         client += f", and give it {side}.address_remap from --json"
     network, urls = connection["network"], {"url": url_of(connection, side)}
     if "read_url" in connection[side]:

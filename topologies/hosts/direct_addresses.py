@@ -69,9 +69,8 @@ def with_direct_addresses(connection: Mapping[str, Any], inventory: Inventory) -
             login, _, rest = value.rpartition("@")
             place, _, database = rest.partition("/")
             return f"{login}@{behind.get(place, place)}/{database}"
-        if name == "address_remap":
-            places = {announced: behind.get(place, place) for announced, place in value.items()}
-            return {announced: place for announced, place in places.items() if place != announced}
+        if name == "address_remap":  # an entry that leads to itself stays, because programs look every node up
+            return {announced: behind.get(place, place) for announced, place in value.items()}
         if name in ("nodes", "sentinels", "startup_nodes"):
             published = (f"{host}:{int(port)}" for host, port in value)  # Pulumi's state may hold a port as 6379.0
             return [[host, int(port)] for host, port in (behind.get(place, place).split(":") for place in published)]

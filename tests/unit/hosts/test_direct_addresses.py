@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.program.test_components import plan_of
+from topologies.commands.connection import summary
 from topologies.errors import Unreachable
 from topologies.hosts import direct_addresses
 from topologies.hosts.direct_addresses import fastest_connection
@@ -37,8 +38,16 @@ def stored_and_fastest(topology, **fields):
 @pytest.mark.parametrize("topology", ["standalone", "replication", "sentinel", "cluster"])
 def test_the_host_gets_the_addresses_of_containers_in_the_network(topology, tls):
     stored, fastest = stored_and_fastest(topology, tls=tls)
-    assert fastest["host"] == {"address_remap": {}, **stored["inside"]}
+    unchanged = {announced: announced for announced in stored["host"]["address_remap"]}
+    remap = unchanged | stored["inside"].get("address_remap", {})
+    assert fastest["host"] == {**stored["inside"], "address_remap": remap}
+    assert len(remap) >= len(plan_of(topology).nodes)
     assert "127.0.0.1" in json.dumps(stored) and "127.0.0.1" not in json.dumps(fastest)
+
+
+def test_only_a_map_that_leads_elsewhere_is_advised():
+    stored, fastest = stored_and_fastest("cluster")
+    assert "address_remap" in summary(stored, "host") and "address_remap" not in summary(fastest, "host")
 
 
 def test_an_endpoint_is_reached_by_its_address_because_the_host_does_not_know_its_name():

@@ -31,6 +31,7 @@ from topologies.drills.workloads.registry import GROUPS, WORKLOADS
 from topologies.errors import ExitCode
 from topologies.health.drift import Drift
 from topologies.health.verdict import verdict
+from topologies.hosts.direct_addresses import with_direct_addresses
 from topologies.hosts.host_check import HostFacts, HostProblem
 from topologies.migration.cut_over import Switch
 from topologies.migration.source_flows import Status
@@ -41,6 +42,7 @@ from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.spec.field_paths import all_fields, choices
 from topologies.spec.fields.stack import Spec
+from topologies.stack.inventory import Inventory
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 DOCUMENTED_NAMES = {
@@ -199,7 +201,10 @@ def _stack_outputs() -> Iterator[str]:
     for topology in TOPOLOGIES:
         plan = make_plan(Spec.model_validate({"topology": topology, "tls": "preferred"}), "shop", addressing(7), "0123456789ab")
         yield from json_keys("output inventory ", outputs.inventory(plan, "sha256:1", "8.0.2"))
-        yield from json_keys(f"output connection of {topology} ", outputs.connection(plan, {"app": "secret"}))
+        connection = outputs.connection(plan, {"app": "secret"})
+        yield from json_keys(f"output connection of {topology} ", connection)
+        printed = with_direct_addresses(connection, Inventory.model_validate(outputs.inventory(plan, "", "")))
+        yield from json_keys(f"json connection of {topology} ", printed)  # as on a Linux Docker host
 
 
 def _printed(*arguments: str) -> Any:
@@ -209,16 +214,32 @@ def _printed(*arguments: str) -> Any:
 
 
 def json_keys(path: str, data: Any) -> Iterator[str]:
-    """The path of every key in JSON data."""
+    """The path of every key in JSON data, and the type of every value but null. An empty list or map lacks its items' facts."""
+    if data is not None:
+        yield f"{path} is {_json_type(data)}"
     if isinstance(data, dict):
         for key, value in data.items():
             name = "*" if path.endswith(".figures") or re.fullmatch(r"(node-)?[\d-]+", key) else key
             yield f"{path}.{name}"
-            if name not in KEYED_BY_DATA:
+            if name in KEYED_BY_DATA and isinstance(value, dict):
+                yield from _data_map(f"{path}.{name}", value)
+            else:
                 yield from json_keys(f"{path}.{name}", value)
     elif isinstance(data, list | tuple):
         for item in data:
             yield from json_keys(f"{path}[]", item)
+
+
+def _data_map(path: str, data: dict[str, Any]) -> Iterator[str]:
+    yield f"{path} is object"
+    yield from (f"{path}.* is {_json_type(value)}" for value in data.values() if value is not None)
+    if path.endswith(".address_remap"):  # programs look each node up in it
+        yield from (f"{path} maps {key} to host:port" for key, value in data.items() if re.fullmatch(r"[\w.-]+:\d+", value))
+
+
+def _json_type(value: Any) -> str:
+    types = {bool: "boolean", int | float: "number", dict: "object", list | tuple: "array"}
+    return next((name for kind, name in types.items() if isinstance(value, kind)), "string")
 
 
 if __name__ == "__main__":

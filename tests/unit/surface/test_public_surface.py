@@ -1,4 +1,4 @@
-"""What a release offered keeps working: additions pass, removals and renames fail."""
+"""What a release offered keeps working: additions pass, removals, renames and other shapes of values fail."""
 
 from pathlib import Path
 
