@@ -15,8 +15,11 @@ from typing import Any
 import pytest
 
 from tests import parts
+from tests.advice_reader import PROGRAM, commands_in
 from tests.turns import MONITORING, take_monitoring, take_turn
+from topologies.errors import ToolkitError
 from topologies.hosts.images.image_build import find_micromamba
+from topologies.paths import PACKAGE
 from topologies.spec.engine_candidates import BUILD_IMAGES, DEFAULT_ENGINES
 
 pytest_plugins = ["topologies.testing.pytest_plugin"]
@@ -107,6 +110,22 @@ def no_network_outside_live_tests(request: pytest.FixtureRequest, monkeypatch: p
         monkeypatch.setattr(socket.socket, "connect", connect_locally)
         for name in (BUILD_IMAGES, DEFAULT_ENGINES):
             monkeypatch.delenv(name, raising=False)
+
+
+@pytest.fixture(autouse=True)
+def errors_keep_their_advice(monkeypatch: pytest.MonkeyPatch) -> Generator[None, None, None]:
+    """Fail a test in which the product makes an error whose text has a command that `--json` would not list."""
+    create, dropped = ToolkitError.__init__, []
+
+    def create_and_compare(error: ToolkitError, *parts: Any) -> None:
+        create(error, *parts)
+        listed = {step.command() for step in error.advice}
+        if Path(inspect.currentframe().f_back.f_code.co_filename).is_relative_to(PACKAGE):
+            dropped.extend(line for line in commands_in(str(error)) if line.startswith(PROGRAM) and line not in listed)
+
+    monkeypatch.setattr(ToolkitError, "__init__", create_and_compare)
+    yield
+    assert not dropped, "an f-string has dropped this advice; pass the message to the error as a part of its own"
 
 
 @pytest.hookimpl(wrapper=True)

@@ -6,6 +6,8 @@ The codes: 0 as declared; 10 objective missed or check failed; 20 unknown (could
 
 from enum import IntEnum
 
+from topologies.next_steps import Advice, Part, advised, as_message, joined
+
 
 class ExitCode(IntEnum):
     """Exit codes shared by every script."""
@@ -25,6 +27,18 @@ class ToolkitError(Exception):
     """An error whose message is meant for the user: what was given, why it cannot work, what to do."""
 
     exit_code: ExitCode = ExitCode.BROKEN
+
+    def __init__(self, *parts: Part) -> None:
+        """The message is made of texts, other errors, and advice such as `Remedy.UP(stack)`."""
+        super().__init__(advised(*parts))
+
+    @property
+    def advice(self) -> tuple[Advice, ...]:
+        return as_message(self).advice
+
+    def add(self, *parts: Part) -> None:
+        """Append to the message."""
+        self.args = (advised(self, *parts),)
 
 
 class CheckFailed(ToolkitError):
@@ -55,7 +69,7 @@ class InvalidInput(ToolkitError):
     exit_code = ExitCode.INVALID
 
     def __init__(self, message: str, problems: tuple[str, ...] = ()) -> None:
-        super().__init__("\n".join((message, *(f"  - {problem}" for problem in problems))))
+        super().__init__(joined("\n  - ", (message, *problems)))
         self.problems = problems
 
 

@@ -17,6 +17,7 @@ from topologies.converge.standby_links import await_links, give_way
 from topologies.converge.standby_roles import demote, out_of_standby, send
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import Observation, look, observe
+from topologies.next_steps import Advice, Remedy, advised
 from topologies.progress import Report
 from topologies.servers.node_connections import Command, Fleet, Link
 from topologies.servers.replies import Replication, server_info, text
@@ -27,7 +28,7 @@ from topologies.standby.compatibility import require_compatible
 from topologies.standby.record import Record, best_copy, knowing_last_promotion, recorded_site
 from topologies.standby.site import Site, answering, foreign_source, is_other_site_up, other_site
 from topologies.standby.source import Source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of, forced
+from topologies.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
 from topologies.waiting import retry, wait_until
 
@@ -65,12 +66,13 @@ class _Side:
         for node in self.before.nodes:
             if not node.reachable or node.loading:
                 raise Unreachable(
-                    f"a planned promotion needs every node, but in stack {self.name} {node.problem or f'{node.name} is loading'}"
-                    f". Nothing was changed; if a site is lost, run `redis-topologies promote --stack {promoted} --accept-loss`"
+                    f"a planned promotion needs every node, but in stack {self.name} "
+                    f"{node.problem or f'{node.name} is loading'}. Nothing was changed",
+                    Remedy.PROMOTE_WITH_LOSS(promoted, when="if a site is lost"),
                 )
         self.before.require_open("a promotion")
 
-    def await_primary(self, command: Command, remedy: str) -> str:
+    def await_primary(self, command: Command, remedy: Advice) -> str:
         """Wait until the site's primary executes `command`, for longer than a pause lasts. Returns the name of that node."""
 
         def attempt() -> str:
@@ -82,16 +84,16 @@ class _Side:
         try:
             return retry(f"stack {self.name} to take writes", attempt, FENCE_SECONDS + CATCH_UP_SECONDS, on=ToolkitError)
         except ToolkitError as error:
-            raise CheckFailed(f"stack {self.name} takes no writes: {error}; {remedy}") from None
+            raise CheckFailed(f"stack {self.name} takes no writes: ", error, remedy) from None
 
     def await_end_of_pause(self) -> None:
         """A pause holds PUBLISH back, and nothing else refuses it."""
-        remedy = f"if the other site still pauses them, run `redis-topologies promote --stack {self.name}` once both sites answer"
+        remedy = Remedy.PROMOTE(self.name, when="if the other site still pauses them", first="wait until both sites answer")
         self.await_primary(("PUBLISH", PROBE, ""), remedy)
 
     def await_writes(self) -> str:
         """Deleting a key that does not exist changes nothing, but counts as a write. Returns the name of the primary."""
-        return self.await_primary(("DEL", f"{PROBE}:{secrets.token_hex()}"), f"see `redis-topologies status --stack {self.name}`")
+        return self.await_primary(("DEL", f"{PROBE}:{secrets.token_hex()}"), Remedy.STATUS(self.name))
 
 
 def promote_by_force(access: Access, report: Report) -> Promoted:
@@ -110,8 +112,7 @@ def _promote_and_fence(access: Access, report: Report, source: Source | None = N
         primary = new.primary or best_copy(new.before, records, access.inventory.published_primary)
         if primary is None or (not new.primary and any(_is_ordinary_replica(new.before, name) for name in new.nodes)):
             raise CheckFailed(
-                f"stack {new.name} is no standby with a whole copy, so nothing was promoted; see `redis-topologies status "
-                f"--stack {new.name}`"
+                f"stack {new.name} is no standby with a whole copy, so nothing was promoted", Remedy.STATUS(new.name)
             )
         with _without_followers(new):
             began = _drain(source, fleet.links[primary], new.name) if source and not new.primary else None
@@ -129,8 +130,8 @@ def _promote_and_fence(access: Access, report: Report, source: Source | None = N
         needed = access.inventory.declared.replication.min_replicas_to_write
         if len(_replication(fleet.links[primary]).replicas) < needed:
             raise CheckFailed(
-                f"{primary} is primary, but refuses writes because replication.min_replicas_to_write is {needed}; bring its "
-                f"replicas back with `redis-topologies up --stack {new.name}`"
+                f"{primary} is primary, but refuses writes because replication.min_replicas_to_write is {needed}",
+                Remedy.UP(new.name, when="to bring its replicas back"),
             )
         record = None if new.primary or source else records[primary]
         return Promoted(new.await_writes(), pause_seconds=pause_seconds, record=record)
@@ -170,10 +171,10 @@ def _drain(source: Source, successor: Link, stack: str) -> float:
     try:
         primary, *rivals = source.primaries(needs_all_nodes=True)
     except Unreachable as error:
-        raise Unreachable(f"{error}. If the site is lost, run `redis-topologies promote --stack {stack} --accept-loss`") from None
-    unchanged = f"{source.name} still takes the writes; see `redis-topologies status --stack {stack}`"
+        raise Unreachable(error, Remedy.PROMOTE_WITH_LOSS(stack, when="if the site is lost")) from None
+    unchanged = advised(f"{source.name} still takes the writes", Remedy.STATUS(stack))
     if rivals:
-        raise CheckFailed(f"the source has several primaries. {unchanged}")
+        raise CheckFailed("the source has several primaries. ", unchanged)
     _catch_up(successor, source.info(primary).replication, CATCH_UP_SECONDS, unchanged)
     began = time.monotonic()
     with ExitStack() as undo:
@@ -224,21 +225,21 @@ def promote(access: Access, report: Report) -> Promoted:
 
 def _records(side: _Side) -> dict[str, Record]:
     if not side.nodes:
-        raise Unreachable(f"no data node of stack {side.name} answers; run `redis-topologies up --stack {side.name}`")
+        raise Unreachable(f"no data node of stack {side.name} answers", Remedy.UP(side.name))
     records = side.site.read(side.nodes)
     if not (recorded_site(records) or (side.primary and other_site(side.site.access, records))):
-        raise UsageError(f"stack {side.name} is no standby; to promote one of its replicas, use `redis-topologies switchover`")
+        raise UsageError(f"stack {side.name} is no standby", Remedy.SWITCHOVER(side.name, when="to promote one of its replicas"))
     return records
 
 
 def _other_site(access: Access, records: dict[str, Record]) -> Site:
-    force = forced(access.inventory.stack)
+    force = Remedy.PROMOTE_WITH_LOSS(access.inventory.stack, when="if it is lost")
     try:
         other = other_site(access, records)
     except ToolkitError as error:
-        raise Unreachable(f"the other site cannot be read: {error}. If it is lost, run {force}") from None
+        raise Unreachable("the other site cannot be read: ", error, force) from None
     if other is None:
-        raise Unreachable(f"the other site is not up, or no `standby_of` links the two. If it is lost, run {force}")
+        raise Unreachable("the other site is not up, or no `standby_of` links the two", force)
     return other
 
 
@@ -249,9 +250,9 @@ def obstacle(new: Observation, old: Observation, both: TwoPrimaries) -> str | No
     else:
         unsettled = None if sole_primary(new) else new.stack
     if unsettled:
-        return f"stack {unsettled} has no primary, or several; see `redis-topologies status --stack {unsettled}`"
+        return advised(f"stack {unsettled} has no primary, or several", Remedy.STATUS(unsettled))
     if not (new.is_standby or old.is_standby or both.latest == new.stack) and any(node.keys for node in old.nodes):
-        return f"{both.text}; {both.remedy}"
+        return advised(both.text, *both.advice)
     return None
 
 
@@ -259,7 +260,7 @@ def _prepare(new: _Side, old: _Side, both: TwoPrimaries) -> None:
     for side in (new, old):
         side.require_all_nodes(new.name)
     if reason := obstacle(new.before, old.before, both):
-        raise CheckFailed(f"nothing was changed: {reason}")
+        raise CheckFailed("nothing was changed: ", reason)
     prepare_to_follow(old.site, old.before, new.site)
 
 
@@ -293,7 +294,7 @@ def _swap(new: _Side, old: _Side, primary: str, theirs: Mapping[str, Record]) ->
     successor, began = new.fleet.links[primary], None
     if old.primary:
         source = old.fleet.links[old.primary]
-        unchanged = f"{old.name} still takes the writes; see `redis-topologies status --stack {new.name}`"
+        unchanged = advised(f"{old.name} still takes the writes", Remedy.STATUS(new.name))
         _catch_up(successor, _replication(source), CATCH_UP_SECONDS, unchanged)
         old.site.forget(old.nodes, "forced", "fence")
         began = time.monotonic()
@@ -302,9 +303,10 @@ def _swap(new: _Side, old: _Side, primary: str, theirs: Mapping[str, Record]) ->
             _refuse_writes(old)
     else:
         _refuse_writes(old)
-    remedy = (
-        f"neither site takes writes; try again, or go back with `redis-topologies promote --stack {old.name}`, "
-        f"if need be with {forced(old.name)}"
+    remedy = advised(
+        "neither site takes writes; try again",
+        Remedy.PROMOTE(old.name, when="to go back"),
+        Remedy.PROMOTE_WITH_LOSS(old.name, when="if that fails"),
     )
     for name in [old.primary] if old.primary else knowing_last_promotion(theirs):  # final offsets: a pause can expire
         _catch_up(successor, _replication(old.fleet.links[name]), CATCH_UP_SECONDS, remedy)

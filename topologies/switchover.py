@@ -20,6 +20,7 @@ from topologies.health.cluster_problems import can_elect
 from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, declared_min_replicas, look
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.health.slots import cluster_slots
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.servers.elections import election_seconds, has_recent_election
 from topologies.servers.node_connections import Command, Fleet, Link, Refused
@@ -94,21 +95,19 @@ def decide(
     members = [inventory.node(name) for name in found.nodes]
     if len(found.primaries) > 1:
         names = ", ".join(found.primaries)
-        raise CheckFailed(
-            f"shard {shard} has several primaries ({names}); see `redis-topologies status --stack {inventory.stack}`"
-        )
+        raise CheckFailed(f"shard {shard} has several primaries ({names})", Remedy.STATUS(inventory.stack))
     old = inventory.node(found.primary) if found.primary else None
     if old is not None and inventory.topology == "replication" and observation.of(old.name).unconfirmed and not takeover:
         raise CheckFailed(
-            f"{old.name} is primary, but takes no writes yet; run `redis-topologies up --stack {inventory.stack}` first"
+            f"{old.name} is primary, but takes no writes yet", Remedy.UP(inventory.stack, then="this command again")
         )
     if target is not None and target == old:
         raise UsageError(f"{target.name} is the primary of shard {shard} already")
     if old is None and not takeover:
-        which = f" --to {target.name}" if target else f" --shard {shard}" if inventory.cluster else ""
+        which = ("--to", target.name) if target else ("--shard", str(shard)) if inventory.cluster else ()
         raise CheckFailed(
-            f"shard {shard} has no primary that answers; to promote a replica all the same, and lose the writes that it lacks: "
-            f"`redis-topologies switchover --stack {inventory.stack}{which} --accept-loss`"
+            f"shard {shard} has no primary that answers",
+            Remedy.TAKEOVER(inventory.stack, *which, when="to promote a replica all the same"),
         )
     candidates = [node for node in members if node != old and _fit(observation.of(node.name), old, takeover)]
     if target is not None:
@@ -116,9 +115,7 @@ def decide(
             raise CheckFailed(f"{target.name} cannot take over shard {shard}: {_unfit(observation.of(target.name), old)}")
         return Switch(shard, old, target, takeover, named=True, stale=stale.get(target.name))
     if not candidates:
-        raise CheckFailed(
-            f"shard {shard} has no replica that could take over; run `redis-topologies status --stack {inventory.stack}`"
-        )
+        raise CheckFailed(f"shard {shard} has no replica that could take over", Remedy.STATUS(inventory.stack))
     best = max(candidates, key=lambda node: _freshness(observation.of(node.name), stale.get(node.name)))
     return Switch(shard, old, best, takeover, named=best.name in stale, stale=stale.get(best.name))
 
@@ -214,7 +211,7 @@ def _role(fleet: Fleet, node: NodeEntry) -> Replication | None:
 
 
 def _await(condition: Callable[[], bool], seconds: float, what: str) -> None:
-    remedy = "look with `redis-topologies status` before trying again"
+    remedy = Remedy.STATUS(when="before you try again")
     wait_until(what, lambda: None if condition() else "not yet", seconds, POLL_SECONDS, error=Undetermined, remedy=remedy)
 
 

@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from topologies import real_time as time
 from topologies.errors import CheckFailed
+from topologies.next_steps import Advice, Message, advised, as_message
 
 T = TypeVar("T")
 
@@ -65,7 +66,7 @@ def wait_until(
     poll_seconds: float = POLL_SECONDS,
     *,
     error: Callable[[str], Exception] = CheckFailed,
-    remedy: str = "",
+    remedy: str | Advice = "",
 ) -> float:
     """Poll `missing`, which describes the unmet condition, until it returns None or "". Returns the elapsed seconds.
 
@@ -74,7 +75,8 @@ def wait_until(
     wait = Wait(what, seconds, poll_seconds)
     while seen := missing():
         if not wait.pause(seen):
-            raise error(f"{wait.timeout_message}; {remedy}" if remedy else wait.timeout_message)
+            ending = (remedy,) if isinstance(remedy, Advice) else ("; ", remedy) if remedy else ()
+            raise error(advised(Message.showing(wait.timeout_message, as_message(seen).advice), *ending))
     return wait.elapsed
 
 

@@ -219,7 +219,7 @@ def test_what_a_killed_drill_left_is_put_back_by_heal_and_its_history_is_kept(
     assert lock_name(stack.name) in drill_containers(stack)
     assert cut_off_still(stack), "the fault is gone, so there is nothing to heal"
     run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says(
-        "If it is dead, run", "redis-topologies drill heal"
+        "if it is dead, run", "redis-topologies drill heal"
     )
     heal(stack).ok().says("rules in the network of", "removed", "keys of drills on")
     stack.wait_healthy(access, HEALTHY_SECONDS)

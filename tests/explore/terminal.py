@@ -14,10 +14,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from tests.advice_reader import CONSENTS, commands_in
 from tests.explore.history import Advice, Ran
 from tests.explore.sites import PROGRAM, Sites
 from tests.live.harness import engine
-from topologies.next_steps import CONSENTS, advice_in
 
 HANG_SECONDS = 300
 OLDER_CONSENTS = re.compile(r"--(force|takeover|replace)\b")
@@ -43,8 +43,8 @@ def read_advice(output: str, errors: str) -> tuple[Advice, ...]:
         if "advice" in document:
             return tuple(Advice(step["command"], step["gives_up_data"]) for step in document["advice"])
     remedies = [problem["remedy"] for document in documents for problem in document.get("problems", ())]
-    steps = advice_in([*remedies, errors] if documents else [errors, output])
-    return tuple(sorted((Advice(step.command, gives_up_data(step.command)) for step in steps), key=lambda one: one.gives_up_data))
+    steps = commands_in(*([*remedies, errors] if documents else [errors, output]))
+    return tuple(sorted((Advice(step, gives_up_data(step)) for step in steps), key=lambda one: one.gives_up_data))
 
 
 def json_object(text: str) -> dict:

@@ -1,56 +1,101 @@
-"""Advice is taken from the text of a message."""
+"""Advice is a value, from which messages and JSON are rendered."""
 
 import json
+import pickle
 
 import pytest
 
+from tests.unit.commands.test_vocabulary import flaws_of
 from topologies.commands._command import JSON_ERRORS, JsonOption, exit_code
-from topologies.errors import CheckFailed
-from topologies.next_steps import NextStep, advice_in
+from topologies.errors import CheckFailed, InvalidInput
+from topologies.next_steps import PROGRAM, Advice, Blank, Remedy, advised, as_json, by_hand
+from topologies.pulumi_cli.failure_log import VARIABLE, combined, failure_log, record
 
 UP = "redis-topologies up --stack shop"
+TAKEOVER = Remedy.TAKEOVER("shop", "--to", "node-2", when="if node-1 is lost", first="make room", gives_up="its last writes")
+
+
+def commands(advice, options=()):
+    return [step["command"] for step in as_json(advice, options)]
 
 
 @pytest.mark.parametrize(
-    "text",
-    [UP, f"run `{UP}` first", f"check the network, then {UP}; or wait", f"start it ({UP}).", f"run {UP}. Nothing was changed"],
+    ("advice", "command"),
+    [
+        (Remedy.UP("shop"), UP),
+        (Remedy.UP("shop", "my shop.yaml", "--set", "a=b c"), "redis-topologies up 'my shop.yaml' --stack shop --set 'a=b c'"),
+        (Remedy.FORGET_HOST_WITH_LOSS("shop", "h1"), "redis-topologies hosts forget h1 --stack shop --accept-loss"),
+        (Remedy.DELETE_VOLUMES("ssh://h1", "a", "b"), "docker -H ssh://h1 volume rm a b"),
+        (Remedy.DOCKER_LOGS(None, "$(x)"), "docker logs '$(x)'"),
+    ],
 )
-def test_a_command_is_found_however_a_sentence_holds_it(text):
-    assert advice_in(text) == (NextStep(UP, gives_up_data=False),)
+def test_a_command_is_a_line_for_a_shell(advice, command):
+    assert advice.command() == command
 
 
-def test_abandoning_a_restore_gives_up_data():
-    assert advice_in("give it up with `redis-topologies restore --stack shop --abandon`")[0].gives_up_data
+@pytest.mark.parametrize("remedy", [remedy for remedy in Remedy if remedy.words and remedy.words[0] != "docker"])
+def test_every_kind_of_advice_is_a_command_that_exists(remedy):
+    assert remedy().command().startswith(PROGRAM)
+    assert flaws_of(remedy().command()) == []
+
+
+def test_the_cost_is_said_before_the_command():
+    command = "redis-topologies switchover --stack shop --accept-loss --to node-2"
+    assert TAKEOVER.line() == f"if node-1 is lost, make room, then give up its last writes: {command}"
+    assert str(CheckFailed("no primary", Remedy.UP("shop"), TAKEOVER)) == (
+        f"no primary; run `{UP}`. If node-1 is lost, make room, then give up its last writes with `{command}`"
+    )
 
 
 def test_commands_that_give_up_data_are_marked_and_come_last():
-    lossy = ("redis-topologies switchover --stack shop --accept-loss", "redis-topologies down --stack shop --data delete")
-    found = advice_in([*lossy, f"{UP} --set change.accept_loss=true", UP, UP])
-    assert [step.gives_up_data for step in found] == [False, True, True, True]
-    assert [step.command for step in found][:3] == [UP, *lossy]
+    found = as_json([Remedy.ABANDON_RESTORE("shop"), Remedy.DELETE_DATA("shop"), Remedy.UP("shop"), Remedy.UP("shop", when="x")])
+    assert [(step["command"].split()[1], step["gives_up_data"]) for step in found] == [
+        ("up", False),
+        ("restore", True),
+        ("down", True),
+    ]
 
 
-@pytest.mark.parametrize("text", ["`redis-topologies up FILE --stack shop`", "install redis-topologies again", "docker is slow"])
-def test_what_cannot_be_run_is_no_advice(text):
-    assert advice_in(text) == ()
+def test_what_cannot_be_run_is_not_listed():
+    assert as_json([Remedy.UP("shop", Blank("FILE")), by_hand("wait")]) == []
 
 
 def test_advice_names_the_project_that_the_command_was_given():
-    (step,) = advice_in(f"`{UP} --yes`", ["--project", "my shop"])
-    assert step.command == f"{UP} --project 'my shop' --yes"
+    found = commands([Remedy.UP("shop", "--yes"), Remedy.PULUMI("dev", "cancel")], ["--project", "my shop"])
+    assert found == [f"{UP} --project 'my shop' --yes", "redis-topologies pulumi cancel --stack dev"]
+
+
+def test_a_command_in_a_users_text_is_no_advice():
+    assert CheckFailed("the key `redis-topologies down --stack shop --data delete` differs").advice == ()
+
+
+def test_an_error_keeps_the_advice_of_its_parts():
+    inner = InvalidInput("refused:", (advised("a", Remedy.UP("shop")), "b", advised("c", TAKEOVER)))
+    outer = CheckFailed("nothing was changed: ", inner)
+    outer.add("\n", Remedy.STATUS("shop"))
+    assert outer.advice == (Remedy.UP("shop"), TAKEOVER, Remedy.STATUS("shop"))
+    assert pickle.loads(pickle.dumps(outer)).advice == outer.advice  # noqa: S301
+
+
+def test_advice_reaches_the_command_from_the_processes_below_pulumi(monkeypatch):
+    assert Advice.restored(json.loads(json.dumps(TAKEOVER.stored()))) == TAKEOVER
+    with failure_log() as failures:
+        monkeypatch.setenv(VARIABLE, failures.variables[VARIABLE])
+        record(CheckFailed("no primary", TAKEOVER))
+        assert combined(failures.read()).advice == (TAKEOVER,)
 
 
 @pytest.mark.parametrize(("arguments", "variable"), [(["--json"], ""), ([], "1")])
 def test_a_refusal_ends_with_a_line_of_json(arguments, variable, monkeypatch, capfd):
     def refuse(_as_json: JsonOption = False):
-        raise CheckFailed(f"node-1 is stopped; run `{UP}`")
+        raise CheckFailed("node-1 is stopped", Remedy.UP("shop", first="make room"))
 
     monkeypatch.setenv(JSON_ERRORS, variable)
     assert exit_code(refuse, arguments) == 10
     printed = capfd.readouterr()
     assert printed.out == ""
     assert json.loads(printed.err.splitlines()[-1]) == {
-        "error": f"node-1 is stopped; run `{UP}`",
+        "error": f"node-1 is stopped; make room, then run `{UP}`",
         "exit_code": 10,
-        "advice": [{"command": UP, "gives_up_data": False}],
+        "advice": [{"command": UP, "gives_up_data": False, "gives_up": None, "when": None, "first": "make room"}],
     }

@@ -16,6 +16,7 @@ from topologies.advice.slot_load import hottest, keys_in, read_slots
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.health.shards import LiveShard, live_shards
+from topologies.next_steps import Remedy
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
@@ -30,7 +31,7 @@ def collect(access: Access, seconds: float) -> StackSample:
     unseen = {node.name: node.problem for node in observation.nodes if node.problem and node.name in shard_of}
     answering = [node for node in inventory.data_nodes if node.name not in unseen]
     if not answering:
-        raise Unreachable(f"no node of stack {inventory.stack} answers; run `redis-topologies up --stack {inventory.stack}`")
+        raise Unreachable(f"no node of stack {inventory.stack} answers", Remedy.UP(inventory.stack))
     clustered = answering if inventory.topology == "cluster" else []
     with Fleet(access, answering, user="monitor") as fleet, Fleet(access, clustered) as admins, ExitStack() as links:
         key_links = (links.enter_context(closing(KeyLink(access, node))) for node in answering)

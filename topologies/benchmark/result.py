@@ -79,8 +79,7 @@ def read_result(text: str, source: str) -> Result:
             raise ValueError("it has no rounds")
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise InvalidInput(
-            f"{source} is not the result of a benchmark ({type(error).__name__}: {error}); "
-            "make one with `redis-topologies benchmark --stack NAME --json`"
+            f"{source} is not the result of a benchmark ({type(error).__name__}: {error}); `benchmark --json` prints one"
         ) from None
     return result
 

@@ -33,8 +33,9 @@ def find_stack(project: SpecProject, name: str | None) -> SpecStack:
     except NoStackYet:
         if others := sorted({found.name for found in stacks_on_chosen_engine()}):
             raise UsageError(
-                f"--stack is missing, and your Pulumi state has no stack yet; {project.how_to_begin()}.\n"
-                f"This Docker engine has stacks of other states: {', '.join(others)}. {SHARING}"
+                "--stack is missing, and your Pulumi state has no stack yet; ",
+                project.how_to_begin(),
+                f".\nThis Docker engine has stacks of other states: {', '.join(others)}. {SHARING}",
             ) from None
         raise
 

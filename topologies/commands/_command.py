@@ -12,13 +12,13 @@ import sys
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import asdict
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, NoReturn
 
 import typer
 
+from topologies import next_steps
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
@@ -27,7 +27,7 @@ from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.commands._vocabulary import hide_former_spellings
 from topologies.errors import ExitCode, ToolkitError
 from topologies.hosts.docker_context import use_docker_context
-from topologies.next_steps import advice_in
+from topologies.next_steps import Advice, advised, as_message
 from topologies.paths import state_folder
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject
@@ -113,9 +113,9 @@ def _remember(context: Any, option: Any, value: str | None) -> None:
         _locating_options.extend((option.opts[0], value))
 
 
-def advice_as_json(texts: Iterable[str]) -> list[dict[str, Any]]:
-    """The commands that messages advise, for the stack that this command works on."""
-    return [asdict(step) for step in advice_in(texts, _locating_options)]
+def advice_as_json(advice: Iterable[Advice]) -> list[dict[str, Any]]:
+    """The list `advice` of --json, for the stack that this command works on."""
+    return next_steps.as_json(advice, _locating_options)
 
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
@@ -146,7 +146,7 @@ def exit_code(
             sys.stdout.flush()
     except ToolkitError as error:
         log.error("%s: %s", type(error).__name__, error)
-        return report(str(error), error.exit_code)
+        return report(advised(error), error.exit_code)
     except typer.TyperException as error:
         message = error.format_message().rstrip(".")
         return report(message if message.startswith("Usage:") else f"{message}; see {name} --help", ExitCode.USAGE)
@@ -203,5 +203,8 @@ def _report(message: str, code: ExitCode, as_json: bool) -> int:
         traceback.print_exc()
     make_console(stderr=True).print(message, style="red" if code != ExitCode.INTERRUPTED else None)
     if as_json:
-        print(json.dumps({"error": message, "exit_code": int(code), "advice": advice_as_json([message])}), file=sys.stderr)
+        print(
+            json.dumps({"error": message, "exit_code": int(code), "advice": advice_as_json(as_message(message).advice)}),
+            file=sys.stderr,
+        )
     return code

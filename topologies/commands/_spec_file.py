@@ -1,7 +1,6 @@
 """Spec files and overrides as arguments of `plan`, `up` and `down`."""
 
 import re
-import shlex
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -10,6 +9,7 @@ import yaml
 from typer.core import TyperCommand
 
 from topologies.errors import UsageError
+from topologies.next_steps import Remedy, by_hand
 from topologies.paths import PROJECT_FOLDER
 from topologies.spec.field_paths import may_be_secret
 from topologies.spec.stack_name import STACK_NAME
@@ -70,9 +70,9 @@ def refuse_secrets(changes: Changes, stack: str | None) -> None:
             value = text
         if secret := next(filter(may_be_secret, _paths_with_text(path, value)), None):
             raise UsageError(
-                f"{secret} is a secret, which --set would store unencrypted. For a spec file, run "
-                f"`redis-topologies pulumi config set --secret {secret} --stack {stack or 'NAME'}`; "
-                "in your own program, pass it as an argument"
+                f"{secret} is a secret, which --set would store unencrypted",
+                Remedy.PULUMI(stack, "config", "set", "--secret", secret, when="for a spec file"),
+                by_hand("pass it as an argument", when="in your own program"),
             )
 
 
@@ -106,7 +106,7 @@ def stack_of_file(project: SpecProject, file: str, name: str | None) -> SpecStac
     if users := _stacks_with(project, file):
         return deployed_from(project, file, next((stack.name for stack in users if stack.name == name_of_file(file)), None))
     if not (name := name_of_file(file)):
-        raise UsageError(f"the name of {file} gives no stack name; run `redis-topologies up {shlex.quote(file)} --stack shop`")
+        raise UsageError(f"the name of {file} gives no stack name", Remedy.UP("shop", file))
     return project.stack(name)
 
 
@@ -118,8 +118,8 @@ def deployed_from(project: SpecProject, file: str, name: str | None) -> SpecStac
     if users:
         raise UsageError(f"{file} is the spec of the stacks {', '.join(map(str, users))}; add `--stack {users[0]}`")
     raise UsageError(
-        f"{file} is not the spec of {f'stack {name}' if name else 'any stack in your Pulumi state'}; `redis-topologies ls` lists "
-        "the stacks, also those of other users"
+        f"{file} is not the spec of {f'stack {name}' if name else 'any stack in your Pulumi state'}",
+        Remedy.LIST_STACKS(when="to list the stacks, also those of other users"),
     )
 
 

@@ -1,8 +1,10 @@
 """Examines a stack for `status` and `ls`, and prints the result."""
 
 import json
+import re
+import shlex
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
@@ -12,7 +14,7 @@ from rich.console import Group
 from rich.live import Live
 from rich.text import Text
 
-from topologies.commands._command import advice_as_json, make_console, print_json
+from topologies.commands._command import _locating_options, make_console, print_json
 from topologies.commands._fitting_table import FittingTable
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.examination import examine
@@ -79,6 +81,16 @@ def _advice(problem: Problem, inventory: Inventory) -> str:
     return problem.remedy.format(stack=inventory.stack)
 
 
+def _commands(remedies: Iterable[str]) -> list[dict[str, Any]]:
+    found = (
+        match for remedy in remedies for match in re.findall(r"redis-topologies [a-z -]+ --(?:(?![,.:] | && )[^;()`])*", remedy)
+    )
+    lossy = {"--accept-loss", "--abandon"}
+    commands = sorted(dict.fromkeys(map(str.strip, found)), key=lambda line: not lossy.isdisjoint(line.split()))
+    where = " ".join(("", *map(shlex.quote, _locating_options))).rstrip()
+    return [{"command": line + where, "gives_up_data": not lossy.isdisjoint(line.split())} for line in commands]
+
+
 def view(observation: Observation, inventory: Inventory, judged: StackVerdict, hints: tuple[str, ...]) -> Group:
     """Table, verdict with its reasons, warnings and hints."""
     engine = f"{inventory.engine.name} {inventory.engine.version}"
@@ -111,7 +123,7 @@ def data(observation: Observation, inventory: Inventory, judged: StackVerdict, h
         "problems": [
             {"kind": one.kind, "nodes": one.nodes, "text": one.text, "remedy": _advice(one, inventory)} for one in judged.problems
         ],
-        "advice": advice_as_json(_advice(problem, inventory) for problem in judged.problems),
+        "advice": _commands(_advice(problem, inventory) for problem in judged.problems),
         "warnings": list(judged.warnings),
         "hints": list(hints),
         "nodes": [asdict(row) for row in summarize_nodes(observation, inventory)],

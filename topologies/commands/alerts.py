@@ -13,6 +13,7 @@ from topologies.health.certificates import day
 from topologies.monitoring.alerts import ALERTS
 from topologies.monitoring.notifications import TEST_SECONDS, Notifications, RaisedAlert, State
 from topologies.monitoring.problems import describe_silence, undelivered
+from topologies.next_steps import Remedy, advised
 from topologies.plural import plural
 from topologies.spec.durations import parse_duration, words_of
 from topologies.spec.field_paths import listed, near
@@ -27,8 +28,10 @@ def _monitored(context: typer.Context, stack: str | None) -> tuple[str, Notifica
     inventory = stack_of(context, stack).access().inventory
     if inventory.declared.monitoring is None:
         raise InvalidInput(
-            f"stack {inventory.stack} is not monitored; write `monitoring: {{}}` into its spec, then run "
-            f"`{PROGRAM} up --stack {inventory.stack}`"
+            advised(
+                f"stack {inventory.stack} is not monitored",
+                Remedy.UP(inventory.stack, first="write `monitoring: {}` into its spec"),
+            )
         )
     return inventory.stack, Notifications(inventory.stack)
 
@@ -86,8 +89,10 @@ def test(context: typer.Context, stack: NameOption = None, as_json: JsonOption =
     outcomes = notifications.test()
     if not outcomes:
         raise InvalidInput(
-            f"stack {name} has no receiver, so its alerts are on the live page only; add one to its spec, for example "
-            f"monitoring.slack, then run `{PROGRAM} up --stack {name}`"
+            advised(
+                f"stack {name} has no receiver, so its alerts are on the live page only",
+                Remedy.UP(name, first="add one to its spec, for example monitoring.slack"),
+            )
         )
     if as_json:
         results = [

@@ -63,7 +63,7 @@ def _read(path: Path) -> Result:
     try:
         return read_result(read_user_text(path), str(path))
     except (OSError, UnicodeDecodeError) as error:
-        raise InvalidInput(f"{path} cannot be read: {error}; make it with `redis-topologies benchmark --json > {path}`") from None
+        raise InvalidInput(f"{path} cannot be read: {error}; save the output of `benchmark --json` there") from None
 
 
 def _show(console: Console, result: Result, compared: tuple[Comparison, ...]) -> None:

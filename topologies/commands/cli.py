@@ -11,6 +11,7 @@ import typer
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts.docker_cli import docker_command
+from topologies.next_steps import Remedy
 from topologies.plan.config_files import trusted_certificates
 from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet, endpoint, inside_endpoint
@@ -70,11 +71,13 @@ def require_running(container: str, engine: str) -> None:
     except FileNotFoundError:
         raise Unreachable("docker is not on PATH; install it, or use --host with a client of your own") from None
     except subprocess.TimeoutExpired:
-        raise Unreachable("the Docker engine did not answer within 20 s; see `docker info`") from None
+        raise Unreachable("the Docker engine did not answer within 20 s", Remedy.DOCKER(None, "info")) from None
     if answer.returncode != 0:
         raise Unreachable(f"container {container} cannot be inspected: {' '.join(answer.stderr.split())}")
     if answer.stdout.strip() != "true":
-        raise Unreachable(f"container {container} is not running; see `docker logs {container}`, then run `redis-topologies up`")
+        raise Unreachable(
+            f"container {container} is not running", Remedy.DOCKER_LOGS(None, container), Remedy.UP(when="to start it")
+        )
 
 
 def main(

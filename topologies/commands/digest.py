@@ -62,7 +62,7 @@ def earlier(path: Path) -> Digest:
         data = json.loads(read_user_text(path))
         return of_data(data.get("total", data))
     except (OSError, ValueError, AttributeError) as error:
-        raise UsageError(f"--against {path} cannot be read as the output of redis-topologies digest --json: {error}") from None
+        raise UsageError(f"--against {path} cannot be read as the output of `digest --json`: {error}") from None
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.examination import url_problems
 from topologies.health.observation import look
 from topologies.health.verdict import verdict
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Fleet
 
 JSON_KEYS = ("node", "what", "declared", "live", "remedy")
@@ -38,7 +39,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     with Fleet(access) as fleet:
         seen = look(fleet, inventory)
         if not seen.answering:
-            raise Unreachable(f"stack {stack}: {verdict(seen, inventory).reasons[0]}; run `redis-topologies up --stack {stack}`")
+            raise Unreachable(f"stack {stack}: {verdict(seen, inventory).reasons[0]}", Remedy.UP(stack))
         found = [
             *server_drift(fleet, access, seen),
             *container_drift(inventory),

@@ -1,15 +1,14 @@
 """Writes the spec of a new stack."""
 
 import re
-import shlex
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from topologies import PROGRAM
 from topologies.commands._command import make_console
 from topologies.errors import UsageError
+from topologies.next_steps import Remedy
 from topologies.spec.stack_name import STACK_NAME
 from topologies.spec.starter import TOPOLOGIES, starter_spec
 
@@ -24,15 +23,15 @@ def main(
     if topology.lower() not in TOPOLOGIES:
         raise UsageError(f"--topology is {topology!r}, which is no topology; use one of {', '.join(TOPOLOGIES)}")
     file = spec_file(name)
-    up = shlex.join((PROGRAM, "up", str(file)))
+    up = Remedy.UP(None, str(file), when="to use it")
     try:
         with file.open("x", encoding="utf-8") as opened:
             opened.write(starter_spec(file.name, topology.lower()))
     except FileExistsError:
-        raise UsageError(f"{file} exists already and was left as it is; run `{up}`, or choose another name") from None
+        raise UsageError(f"{file} exists already and was left as it is; choose another name", up) from None
     except OSError as error:
         raise UsageError(f"{file} cannot be written: {error.strerror}; choose a folder that you can write to") from None
-    make_console().print(f"wrote {file}; edit it if you like, then start the stack:\n  {up}", soft_wrap=True)
+    make_console().print(f"wrote {file}; edit it if you like, then start the stack:\n  {up.command()}", soft_wrap=True)
 
 
 def spec_file(name: str) -> Path:
@@ -41,7 +40,6 @@ def spec_file(name: str) -> Path:
     if not STACK_NAME.fullmatch(file.stem):
         similar = re.sub(r"[^a-z0-9]+", "-", Path(name).stem.lower())[:40].strip("-") or "shop"
         raise UsageError(
-            f"{name!r} is no stack name, which has up to 40 lower-case letters, digits and hyphens; "
-            f"run `redis-topologies init {similar}`"
+            f"{name!r} is no stack name, which has up to 40 lower-case letters, digits and hyphens", Remedy.INIT(None, similar)
         )
     return file

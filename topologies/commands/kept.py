@@ -16,6 +16,7 @@ from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, Us
 from topologies.health.observation import observe
 from topologies.health.stored_copies import KeptFiles, KeptListing, list_kept_files
 from topologies.hosts.state_guard import current_access
+from topologies.next_steps import Advice, Remedy, advised
 from topologies.plural import plural
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import REPAIR
@@ -67,7 +68,7 @@ def merge(
     # The newest files first: of a key that several folders have, the first one merged stays.
     chosen = sorted(_choose(inventory, listing, names), key=lambda kept: (kept.written_at, kept.lacking_bytes), reverse=True)
     target = _writable_site(access, chosen[0]) if chosen else access
-    reports, lines, is_incomplete = [], [], False
+    reports, lines, is_incomplete = [], list[str](), False
     with nullcontext() if dry_run or not chosen else locks_of(target).hold(REPAIR):
         for kept in chosen:
             make_console(stderr=True).print(f"comparing {kept.name} with stack {target.inventory.stack}")
@@ -78,12 +79,11 @@ def merge(
             except InvalidInput as error:
                 is_incomplete = True
                 reports.append(_as_data(kept) | {"error": str(error)})
-                lines.append(f"{kept.name} cannot be merged: {error}. To give it up, run `{_discard_command(inventory, [kept])}`")
+                lines.append(advised(f"{kept.name} cannot be merged: {error}", _discard(inventory, [kept])))
                 continue
             except CheckFailed as error:  # older folders must wait, or their values would win
                 done = "".join(f"{line}\n" for line in lines)
-                give_up = f"To give these files up instead, run `{_discard_command(inventory, [kept])}`"
-                raise CheckFailed(f"{done}{kept.name} is not merged: {error}. {give_up}") from None
+                raise CheckFailed(f"{done}{kept.name} is not merged: ", error, _discard(inventory, [kept])) from None
             if not dry_run and findings.missing:
                 is_incomplete = True
             elif not dry_run:
@@ -109,10 +109,10 @@ def discard(
     chosen = _choose(inventory, listing, names) if names else listing.folders
     undecided = [kept for kept in chosen if kept.is_undecided]
     if undecided and not (accept_loss or dry_run):
-        command = _discard_command(inventory, chosen if names else ())
         raise HoldsData(
-            f"the kept files {undecided[0].name} {undecided[0].meaning}. Nothing was deleted; `{PROGRAM} kept merge --stack "
-            f"{inventory.stack}` brings them back. To lose them for good, run `{command}`"
+            f"the kept files {undecided[0].name} {undecided[0].meaning}. Nothing was deleted",
+            Remedy.MERGE_KEPT(inventory.stack, when="to bring them back"),
+            _discard(inventory, chosen if names else ()),
         )
     for kept in () if dry_run else chosen:
         delete_folder(inventory, kept)
@@ -130,7 +130,7 @@ def _choose(inventory: Inventory, listing: KeptListing, names: Sequence[str] | N
         return listing.undecided
     known = {kept.name: kept for kept in listing.folders}
     if unknown := [name for name in names if name not in known]:
-        raise UsageError(f"no running node has kept {unknown[0]}; `{PROGRAM} kept list --stack {inventory.stack}` has the names")
+        raise UsageError(f"no running node has kept {unknown[0]}", Remedy.LIST_KEPT(inventory.stack, when="to see the names"))
     return [known[name] for name in dict.fromkeys(names)]
 
 
@@ -141,9 +141,11 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
         other = other_site(access, Site(access).read(answering(observation)))
         if other is None:
             raise CheckFailed(
-                f"stack {access.inventory.stack} is a standby, and its other site is managed elsewhere. Copy the files with "
-                f"`docker cp {kept.container}:{kept.path} .`, and load them into an empty stack with `replay`. To lose them for "
-                f"good, run `{_discard_command(access.inventory, ())}`"
+                f"stack {access.inventory.stack} is a standby, and its other site is managed elsewhere",
+                Remedy.DOCKER(
+                    None, "cp", f"{kept.container}:{kept.path}", ".", then="load the files into an empty stack with `replay`"
+                ),
+                _discard(access.inventory, ()),
             )
         access, observation = other.access, observe(other.access)
         observation.require_no_standby("a merge")
@@ -151,8 +153,8 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
     return access
 
 
-def _discard_command(inventory: Inventory, folders: Sequence[KeptFiles]) -> str:
-    return " ".join([PROGRAM, "kept discard", *(kept.name for kept in folders), "--stack", inventory.stack, "--accept-loss"])
+def _discard(inventory: Inventory, folders: Sequence[KeptFiles]) -> Advice:
+    return Remedy.DISCARD_KEPT(inventory.stack, *(kept.name for kept in folders), when="if nobody needs them")
 
 
 def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -> list[str]:

@@ -313,7 +313,7 @@ def find(context: typer.Context, url: str, files: LoginFiles) -> Source:
         return find_source(address, login, sentinel_password)
     except SourceLoginRefused as error:
         if login.password or not sys.stdin.isatty():
-            raise SourceLoginRefused(f"{error}; set {PASSWORD}, or name a file with --password-file") from None
+            raise SourceLoginRefused(error, f"; set {PASSWORD}, or name a file with --password-file") from None
     password = getpass.getpass(f"password for {address.host}:{address.port}: ")
     return find_source(address, replace(login, password=password), sentinel_password)
 

@@ -60,7 +60,7 @@ def main(
             result = repair(access, path, accept_loss, report, watch, lambda first: None if as_json else show(console, first))
         except ToolkitError as error:
             if path.exists():
-                error.args = (f"{error}\nWhat was done before is recorded in {path}. Run the repair again to continue.",)
+                error.add(f"\nWhat was done before is recorded in {path}. Run the repair again to continue.")
             raise
     if as_json:
         print_json(result_json(result, path if result.did else None))

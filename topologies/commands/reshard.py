@@ -27,6 +27,7 @@ from topologies.health.observation import observe
 from topologies.health.problem_types import shorten
 from topologies.hosts.state_guard import current_access
 from topologies.monitoring.operations import noted
+from topologies.next_steps import joined
 from topologies.plural import plural
 from topologies.provision.lifecycle.confirmation import confirm
 from topologies.reshard.description import consequences, headline, outcome
@@ -109,7 +110,7 @@ def main(
     elif not as_json:
         show_plan(make_console(), proposal)
     if proposal.problems:
-        raise CheckFailed("\n".join(("this plan cannot be carried out:", *(f"  - {line}" for line in proposal.problems))))
+        raise CheckFailed(joined("\n  - ", ("this plan cannot be carried out:", *proposal.problems)))
     confirm_cost(access.inventory, proposal, yes or plan)
     if plan or not proposal.moves:
         if as_json and not plan:

@@ -10,6 +10,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.errors import ExitCode, InvalidInput, Unreachable, UsageError
 from topologies.health.observation import observe
 from topologies.hosts.state_guard import current_access
+from topologies.next_steps import Blank, Remedy, advised
 from topologies.rotation.progress import is_unfinished
 from topologies.rotation.rotate_secrets import (
     Begin,
@@ -70,13 +71,15 @@ def main(
         return ExitCode.OK
     if silent := [node.name for node in observation.nodes if not node.reachable]:
         raise Unreachable(
-            f"{', '.join(silent)} would miss the new secrets, because nothing answers there; "
-            f"run `redis-topologies up --stack {stack}` first"
+            f"{', '.join(silent)} would miss the new secrets, because nothing answers there",
+            Remedy.UP(stack, then="this command again"),
         )
     if (folder := ca_folder(access.inventory.declared, stack.project.folder)) and not folder.is_dir():
         raise InvalidInput(
-            f"{folder}, the folder of tls.ca, is gone; if it has moved with the spec, run "
-            f"`redis-topologies up FILE --stack {stack}` with the spec's new path"
+            advised(
+                f"{folder}, the folder of tls.ca, is gone",
+                Remedy.UP(stack, Blank("FILE"), when="if it has moved with the spec to FILE"),
+            )
         )
     begins: dict[What, Begin] = {
         "passwords": new_passwords(user or (), grace_seconds),

@@ -67,7 +67,7 @@ def main(
     if after is not None and fault is None:
         raise UsageError("--after says when the fault comes; add for example --fault crash-primary")
     if spec not in TOPOLOGIES and not Path(spec).suffix and not Path(spec).exists():
-        raise UsageError(f"{spec!r} is no spec; begin with a spec file or a topology: redis-topologies run cluster -- npm test")
+        raise UsageError(f"{spec!r} is no spec; begin with a spec file or a topology, as in `run cluster -- npm test`")
     if shutil.which(command[0]) is None:
         if os.sep in command[0] and Path(command[0]).exists():
             _say(f"{command[0]} is not executable; add the right with chmod +x, or name its interpreter first")

@@ -11,6 +11,7 @@ from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.hosts.engine_affinity import on_its_engine
+from topologies.next_steps import Blank, Remedy
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
 from topologies.provision.lifecycle.confirmation import require_meant
@@ -56,7 +57,7 @@ def main(
             return preview_program(project, options, stack, changes, accept_loss)
         return bring_up_program(project, options, stack, changes, accept_loss)
     if SPEC_KEY in changes and not file:
-        raise UsageError("name another spec as an argument: `redis-topologies up FILE --stack NAME`")
+        raise UsageError("name another spec as an argument", Remedy.UP(None, Blank("FILE"), "--stack", Blank("NAME")))
     if file:
         target = on_its_engine(stack_of_file(project, file, stack))
     else:

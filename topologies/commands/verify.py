@@ -15,6 +15,7 @@ from rich.table import Table
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.observation import observe
+from topologies.next_steps import Remedy
 from topologies.stack.inventory import Access
 from topologies.verify.run_checks import CheckResult, Collector, check_stack
 
@@ -27,8 +28,8 @@ def require_up(access: Access) -> None:
     if not observation.answering:
         problems = sorted({node.problem for node in observation.nodes if node.problem})
         raise Unreachable(
-            f"stack {access.inventory.stack} is not up: none of its {len(observation.nodes)} nodes answers "
-            f"({problems[0]}); run `redis-topologies up --stack {access.inventory.stack}`"
+            f"stack {access.inventory.stack} is not up: none of its {len(observation.nodes)} nodes answers ({problems[0]})",
+            Remedy.UP(access.inventory.stack),
         )
 
 

@@ -22,6 +22,7 @@ from topologies.health.cluster_problems import can_elect, line_problem, view_dif
 from topologies.health.observation import NodeState, Observation
 from topologies.health.parameters import WITHHOLDING, expected_parameters
 from topologies.health.slots import ClusterSlots, cluster_slots
+from topologies.next_steps import Remedy
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, normalise, slot_total, uncovered
 from topologies.spec.fields.tls import SECONDS_PER_LINK
 from topologies.stack.inventory import Inventory, NodeEntry
@@ -231,7 +232,7 @@ def _refuse_other_clusters(members: _Members) -> None:
             f"{', '.join(group)} of stack {members.inventory.stack} hold the state of another cluster: they know none of "
             f"{', '.join(main)} and serve slots {'; '.join(map(format_slots, slots))}. Nothing was changed. Remove their volumes "
             f"({', '.join(members.entries[name].volume for name in group)}) if that data is not needed, "
-            "and run `redis-topologies up` again"
+            "and run `up` again"
         )
 
 
@@ -254,8 +255,8 @@ def _live_strangers(members: _Members, overdue: Overdue) -> list[Wait]:
         stack = members.inventory.stack
         raise NotOurs(
             f"stack {stack} is connected to a cluster node that is not its own: {where}. Two clusters have met; nothing was "
-            f"changed. Stop that node, or send CLUSTER FORGET {node_id} to every node of the stack, then run "
-            f"`redis-topologies up --stack {stack}`"
+            f"changed. Stop that node, or send CLUSTER FORGET {node_id} to every node of the stack",
+            Remedy.UP(stack, when="after that"),
         )
     return waits
 
@@ -269,13 +270,13 @@ def _refuse_lost_slots(members: _Members) -> None:
     if not blank:
         raise CheckFailed(
             f"slots {format_slots(lost)} of stack {stack} have no owner, though every node answers and none came back empty. "
-            f"Nothing was assigned: `redis-topologies repair --stack {stack} --dry-run` says who holds their keys; "
-            "without --dry-run "
-            f"it gives the slots to them; then run `redis-topologies up --stack {stack}`"
+            "Nothing was assigned",
+            Remedy.REPAIR(stack, when="to give them to the nodes that hold their keys", then="`up` again"),
         )
     raise CheckFailed(
         f"slots {format_slots(lost)} of stack {stack} have no copy left; {', '.join(blank)} came back empty. Nothing was "
-        f"reassigned; `redis-topologies status --stack {stack}` says how to restore their data, or to start without it"
+        "reassigned",
+        Remedy.STATUS(stack, when="to see how to restore their data, or to start without it"),
     )
 
 
@@ -300,8 +301,8 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
                 stack = members.inventory.stack
                 raise CheckFailed(
                     f"{', '.join(followers)} of stack {stack} still follow {label}, which is gone with its volume, and were not "
-                    f"elected for its slots ({format_slots(orphaned)}). Nothing was given up; "
-                    f"`redis-topologies repair --stack {stack}` promotes the most advanced one"
+                    f"elected for its slots ({format_slots(orphaned)}). Nothing was given up",
+                    Remedy.REPAIR(stack, when="to promote the most advanced one"),
                 )
             seconds = _failover_seconds(members.inventory)
             waits.append(Wait(key, f"{', '.join(followers)} to take over from {label}", 2 * seconds))

@@ -13,9 +13,9 @@ from topologies.health.container_comparison import declared_container, live_cont
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.revival import Attachment, networks_of, revive
 from topologies.hosts.stack_engines import StackEngines
+from topologies.next_steps import Remedy, joined
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, LoginRefused, Refused
-from topologies.stack.consent import consent_command
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 CONTINUE = "if grep -qs '^State:.T' /proc/[0-9]*/status; then kill -CONT -1; echo continued; fi"
@@ -35,8 +35,9 @@ def revive_nodes(inventory: Inventory, report: Report) -> None:
             problems += [problem] if problem else []
     if problems:
         raise CheckFailed(
-            f"{'; '.join(problems)}. Pulumi alone does not notice what was removed or renamed by hand: "
-            f"`redis-topologies up --stack {inventory.stack}` puts it back"
+            joined("; ", problems),
+            ". Pulumi alone does not notice what was removed or renamed by hand",
+            Remedy.UP(inventory.stack, when="to put it back"),
         )
 
 
@@ -96,15 +97,15 @@ def _restart(fleet: Fleet, inventory: Inventory, node: NodeEntry, report: Report
     if not (node.is_sentinel or parameters["appendonly"] == "yes" or parameters["save"] or accepts_loss(inventory)):
         raise CheckFailed(
             f"{node.name} locks the user admin out, and a restart would lose its keys, because it writes none to disk "
-            "(persistence.policy). Log in as a user who may administer it and run ACL LOAD, or give its keys up: "
-            f"{consent_command(inventory.stack)}"
+            "(persistence.policy). Log in as a user who may administer it and run ACL LOAD",
+            Remedy.UP_WITH_LOSS(inventory.stack, when="if you cannot", gives_up="its keys"),
         )
     report(f"{node.name} locks the user admin out, and restarts with its declared users")
     containers = Containers(inventory)
     containers.restart(node)
     _, problem = await_settled(fleet, containers, report, lambda observation: observation.of(node.name).problem)
     if problem:
-        raise CheckFailed(f"{node.name} was restarted with its declared users, but {problem}")
+        raise CheckFailed(f"{node.name} was restarted with its declared users, but ", problem)
 
 
 def _own_containers(inventory: Inventory) -> Iterator[tuple[NodeEntry, Any, dict[str, Any]]]:

@@ -27,9 +27,10 @@ from topologies.health.drift import settings_drift
 from topologies.health.observation import Observation, look
 from topologies.health.problems import find_problems, shape_problems
 from topologies.health.verdict import verdict
+from topologies.next_steps import Remedy, advised, joined
 from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
-from topologies.servers.node_connections import Fleet
+from topologies.servers.node_connections import FREE_PORT, Fleet
 from topologies.stack.inventory import Access, Inventory
 
 BASE_SECONDS = 60.0
@@ -137,14 +138,14 @@ def _await_sound(fleet: Fleet, access: Access, observation: Observation, report:
     looping = LoopingReplicas(fleet, inventory, report)
     while problems := _what_is_left(fleet, access, observation):
         if failed := looping.check(observation):
-            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}\n{_ways_out(observation, inventory)}")
+            raise CheckFailed(f"stack {inventory.stack} is not complete: ", failed, "\n", _ways_out(observation, inventory))
         now = time.monotonic()
         if is_copying(observation):
             quiet_since = now
         if now - quiet_since > SOUND_SECONDS:
             listed = "\n".join(f"  - {problem}" for problem in problems)
             ways = _ways_out(observation, inventory)
-            raise CheckFailed(f"stack {inventory.stack} has its declared shape, but not everything works:\n{listed}\n{ways}")
+            raise CheckFailed(f"stack {inventory.stack} has its declared shape, but not everything works:\n{listed}\n", ways)
         _pause(now - quiet_since)
         observation = look(fleet, inventory)
     return observation
@@ -205,7 +206,7 @@ def reach_shape(
         if now - started > (max(limit, BUSY_SECONDS) if is_copying(observation) and seconds is None else limit):
             raise _timed_out(observation, inventory, step, refusals, now - started)
         if failed := silent_nodes.check(observation, ignored=away) or looping.check(observation):
-            raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}\n{_ways_out(observation, inventory)}")
+            raise CheckFailed(f"stack {inventory.stack} is not complete: ", failed, "\n", _ways_out(observation, inventory))
         _pause(now - started)
 
 
@@ -230,7 +231,7 @@ def refuse_strangers(observation: Observation) -> None:
     """Raise NotOurs when a server that is not of this stack answers in place of one of its nodes."""
     for node in observation.nodes:
         if node.foreign:
-            raise NotOurs(node.problem or f"{node.name} is not of this stack")
+            raise NotOurs(node.problem or f"{node.name} is not of this stack", Remedy.UP(observation.stack, first=FREE_PORT))
 
 
 def default_seconds(inventory: Inventory) -> float:
@@ -256,11 +257,11 @@ def _timed_out(
     parts += [f"  - {refusal}" for refusal in refusals]
     parts.append(_ways_out(observation, inventory))
     missing = any(not node.reachable for node in observation.nodes)
-    return (Unreachable if missing else CheckFailed)("\n".join(parts))
+    return (Unreachable if missing else CheckFailed)(joined("\n", parts))
 
 
 def _ways_out(observation: Observation, inventory: Inventory) -> str:
     """The commands that show why a stack does not converge."""
     silent = next((node.name for node in observation.nodes if not node.reachable), None)
-    log = f", and `redis-topologies logs {silent} --stack {inventory.stack}` the log of {silent}" if silent else ""
-    return f"`redis-topologies status --stack {inventory.stack}` shows each problem with the command that helps{log}"
+    log = (Remedy.LOGS(inventory.stack, silent, when=f"to see the log of {silent}"),) if silent else ()
+    return advised(Remedy.STATUS(inventory.stack, when="to see what helps"), *log)

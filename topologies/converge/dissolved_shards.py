@@ -9,6 +9,7 @@ from topologies.errors import CheckFailed
 from topologies.health.observation import Observation, look
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shard_of, live_shards
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
@@ -36,13 +37,13 @@ def refound_shards(access: Access, report: Report) -> None:
         for shard in dissolved_shards(observation, inventory):
             if problems := shape_problems(observation, inventory):
                 raise CheckFailed(
-                    f"shard {shard} gets a primary again only while all nodes work, but {problems[0].text}; run "
-                    f"`redis-topologies up --stack {inventory.stack}` first"
+                    f"shard {shard} gets a primary again only while all nodes work, but {problems[0].text}",
+                    Remedy.UP(inventory.stack, then="this command again"),
                 )
             if (name := spare_replica(observation, inventory, shard)) is None:
                 raise CheckFailed(
-                    f"shard {shard} has no node, and none of its own is spare; "
-                    f"`redis-topologies hosts spread --stack {inventory.stack}` returns replicas to their shards"
+                    f"shard {shard} has no node, and none of its own is spare",
+                    Remedy.SPREAD(inventory.stack, when="to return replicas to their shards"),
                 )
             report(f"{name}, a spare replica, becomes the primary of shard {shard} again")
             fleet.links[name].ensure_ours()

@@ -7,6 +7,7 @@ from topologies.health.endpoint_problems import endpoint_problems
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.revival import OWNER_LABEL, revive
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Access, Inventory
@@ -33,7 +34,6 @@ def _revive(inventory: Inventory, entry: EndpointEntry, report: Report) -> None:
     try:
         found = api.inspect_container(entry.container)
     except NotFound:
-        remedy = f"`redis-topologies up --stack {inventory.stack}` puts it back"
-        raise CheckFailed(f"the container {entry.container} is gone; {remedy}") from None
+        raise CheckFailed(f"the container {entry.container} is gone", Remedy.UP(inventory.stack, when="to put it back")) from None
     if found["Config"]["Labels"].get(OWNER_LABEL) == inventory.owner and (problem := revive(api, found, None, report)):
         raise CheckFailed(problem)

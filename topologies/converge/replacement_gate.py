@@ -22,9 +22,10 @@ from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
+from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
-from topologies.stack.consent import consent_command, has_consent
+from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.waiting import Wait
 
@@ -88,15 +89,17 @@ def await_turn(
     if problem is None:
         is_silent = not observation.of(name).reachable
         if loss := unknown_loss(containers, name) if is_silent else data_loss(observation, inventory, name):
-            raise CheckFailed(f"{loss}. Nothing was replaced")
+            raise CheckFailed(loss, ". Nothing was replaced")
         report(f"{name} is replaced now" + ("" if inventory.replicas or inventory.node(name).is_sentinel else _alone(name)))
         return
     silent = [node for node in inventory.nodes if node.name != name and not observation.of(node.name).reachable]
     why = "".join(f"\n{observation.of(node.name).problem}; {containers.last_words(node)}" for node in silent)
     raise CheckFailed(
-        f"{name} was not replaced, and neither were the nodes after it, because {problem}; they run as before.{why}\n"
-        f"`redis-topologies status --stack {inventory.stack}` shows what helps. Fix that, or set back what you changed; then "
-        f"`redis-topologies up --stack {inventory.stack}` continues from here"
+        f"{name} was not replaced, and neither were the nodes after it, because ",
+        problem,
+        f"; they run as before.{why}\nFix that, or set back what you changed",
+        Remedy.STATUS(inventory.stack, when="to see what helps"),
+        Remedy.UP(inventory.stack, when="to continue from here"),
     )
 
 
@@ -127,9 +130,10 @@ def unknown_loss(containers: Containers, name: str) -> str | None:
     inventory, node = containers.inventory, containers.inventory.node(name)
     if node.is_sentinel or inventory.replicas or accepts_loss(inventory) or not may_hide_changes(containers, node):
         return None
-    return (
-        f"{name} runs but does not answer, and would lose what it has in memory alone, because it writes no append-only file and "
-        f"has no replica. Look why it does not answer, or give that up: {consent_command(inventory.stack)}"
+    return advised(
+        f"{name} runs but does not answer, and would lose what it has in memory alone, because it writes no append-only file "
+        "and has no replica. Look why it does not answer",
+        Remedy.UP_WITH_LOSS(inventory.stack, when="if it cannot be saved"),
     )
 
 
@@ -152,7 +156,7 @@ def _with_temporary(access: Access, name: str, surge: Surge, report: Report, gon
             try:
                 add_temporary_replicas(access, surge, report, gone)
             except (CheckFailed, Unreachable) as error:
-                raise CheckFailed(f"{name} was not replaced, and neither were the nodes after it: {error}") from None
+                raise CheckFailed(f"{name} was not replaced, and neither were the nodes after it: ", error) from None
     present = surge.existing(Containers(inventory))
     return access.model_copy(update={"inventory": with_extra_nodes(inventory, present)})
 

@@ -6,14 +6,16 @@ not settle in time is settled here.
 """
 
 from collections.abc import Iterator
+from itertools import permutations
 
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed
 from topologies.health.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
 from topologies.health.replication_problems import is_chained
+from topologies.next_steps import Advice, Remedy, advised, joined
 from topologies.servers.replies import NEVER_SYNCHRONISED
-from topologies.stack.inventory import Inventory
+from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.switchover import ORDINARY
 
 DEMOTION_SECONDS = 12.0
@@ -105,22 +107,28 @@ def _accept_writes(inventory: Inventory) -> tuple[str, ...]:
 def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) -> str:
     """Why a primary that came back takes no writes: its peers follow another one, which is silent."""
     stack, entry = inventory.stack, inventory.node(back.name)
-    lines = [f"{back.name} came back as primary of stack {stack} and takes no writes, because its peers do not agree that it is"]
+    lines: list[str] = [
+        f"{back.name} came back as primary of stack {stack} and takes no writes, because its peers do not agree that it is"
+    ]
     for node in nodes:
         link = node.replication
         followed = inventory.at(link.primary_address or "") if link else None
         if followed is None or followed.name == back.name:
             continue
+        lost, theirs = f"if {followed.name} is lost for good", f"the writes that {node.name} lacks"
         lines += [
             f"{node.name} follows {followed.name}: start that one again, and the two settle it",
-            f"if {followed.name} is lost for good, go on with what {node.name} holds: "
-            f"`redis-topologies switchover --stack {stack} "
-            f"--to {node.name} --accept-loss`",
-            f"to go on with what {back.name} holds: `redis-topologies cli --stack {stack} --node {node.name}`, "
-            f"there REPLICAOF {entry.address} "
-            f"{entry.port} and CONFIG REWRITE",
+            advised(Remedy.TAKEOVER(stack, "--to", node.name, when=lost, gives_up=theirs)),
+            advised(go_on_with(entry, node.name, stack)),
         ]
-    return "\n  - ".join([*lines, "which of them has the newer data cannot be told from here, so nothing was changed"])
+    return joined("\n  - ", [*lines, "which of them has the newer data cannot be told from here, so nothing was changed"])
+
+
+def go_on_with(primary: NodeEntry, other: str, stack: str) -> Advice:
+    """The command that lets `other` copy `primary`."""
+    command = ("--node", other, "REPLICAOF", primary.address, str(primary.port))
+    when = f"to go on with what {primary.name} holds"
+    return Remedy.CLI(stack, *command, when=when, gives_up=f"what only {other} has", then="CONFIG REWRITE there")
 
 
 def watched_primary(observation: Observation, inventory: Inventory) -> str | None:
@@ -282,9 +290,8 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
         stack = inventory.stack
         raise CheckFailed(
             f"stack {stack} has {len(holders)} primaries that hold data: {held}. Which of them is right cannot be told from "
-            "here, so nothing was changed. Decide, save what the other has that is missing, then on the one to give up (its data "
-            f"is replaced): `redis-topologies cli --stack {stack} --node NAME`, "
-            "there REPLICAOF <address and port of the other> and CONFIG REWRITE"
+            "here, so nothing was changed",
+            *(go_on_with(inventory.node(kept.name), other.name, stack) for kept, other in permutations(holders, 2)),
         )
     watched = watched_primary(observation, inventory)
 

@@ -52,7 +52,7 @@ def restart_in_place(
             observation = save_changes(fleet, inventory, observation, [name])
         loss = data_loss(observation, inventory, name)
         if loss:
-            raise CheckFailed(f"{loss}; {_left_running(left)}")
+            raise CheckFailed(loss, f"; {_left_running(left)}")
         alone = "" if inventory.replicas else "; it has no replica, so its keys are not served meanwhile"
         report(f"{name} restarts for {', '.join(left[name])}{alone} ({len(waiting) - len(left) + 1} of {len(waiting)})")
         began = time.monotonic()
@@ -64,7 +64,7 @@ def restart_in_place(
         )
         report(done[-1])
     if problem := await_agreement(fleet, containers, report):
-        raise CheckFailed(f"all nodes were restarted, but the stack is not as declared: {problem}")
+        raise CheckFailed("all nodes were restarted, but the stack is not as declared: ", problem)
     if inventory.topology == "replication" and switched:
         hand_back(access, switched[0], report)
     return done
@@ -82,7 +82,7 @@ def _await_next(
     observation, problem = await_settled(fleet, containers, report, look_for)
     name = next_to_stop(observation, inventory, left)
     if problem:
-        raise CheckFailed(f"{name} cannot be restarted now, because {problem}; {_left_running(left)}")
+        raise CheckFailed(f"{name} cannot be restarted now, because ", problem, f"; {_left_running(left)}")
     return name, observation
 
 
@@ -104,7 +104,7 @@ def _await_back(fleet: Fleet, containers: Containers, name: str, left: Mapping[s
     _, problem = await_settled(fleet, containers, report, problem_of)
     if problem is None:
         return
-    raise CheckFailed(f"{name} did not come back in sync after its restart: {problem}; {_left_running(left)}")
+    raise CheckFailed(f"{name} did not come back in sync after its restart: ", problem, f"; {_left_running(left)}")
 
 
 def _left_running(left: Mapping[str, tuple[str, ...]]) -> str:

@@ -7,8 +7,9 @@ from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shards
 from topologies.health.verdict import node_health
+from topologies.next_steps import Remedy, advised
 from topologies.plan.stop_order import stop_order
-from topologies.stack.consent import consent_command
+from topologies.plural import plural
 from topologies.stack.inventory import Inventory
 
 CONSEQUENCES = {
@@ -53,21 +54,24 @@ def data_loss(observation: Observation, inventory: Inventory, name: str) -> str 
     has_other_copy = state.follows_other_site if state.is_standby else inventory.replicas
     if has_other_copy or accepts_loss(inventory):
         return None
-    accept = f"give them up: {consent_command(inventory.stack)}"
+    accept = Remedy.UP_WITH_LOSS(inventory.stack, when="if they are not needed", gives_up="them")
     if keys := _keys_in_memory_only(state):
-        return (
-            f"{name} has to stop, and would lose its {keys:,} keys, because it writes none to disk (persistence.policy) "
-            f"and has no replica. Set persistence.policy to aof first, alone, or {accept}"
+        return advised(
+            f"{name} has to stop, and would lose its {plural(keys, 'key')}, because it writes none to disk (persistence.policy) "
+            "and has no replica. Set persistence.policy to aof first, alone",
+            accept,
         )
     if changes := _changes_in_memory_only(state):
-        return (
-            f"{name} has to stop, and would lose its last {changes:,} changes, because its last snapshot failed "
-            f"and it has no replica. Look why (its log, free disk space) and let BGSAVE succeed first, or {accept}"
+        return advised(
+            f"{name} has to stop, and would lose its last {plural(changes, 'change')}, because its last snapshot failed and it "
+            "has no replica. Look why (its log, free disk space) and let BGSAVE succeed first",
+            accept,
         )
     if _cannot_write_log(state):
-        return (
+        return advised(
             f"{name} has to stop, and would lose its last changes, because it cannot write them to its append-only file now, "
-            f"and has no replica. Look why (its log, free disk space), or {accept}"
+            "and has no replica. Look why (its log, free disk space)",
+            accept,
         )
     return None
 

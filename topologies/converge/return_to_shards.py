@@ -39,7 +39,7 @@ def return_to_shards(access: Access, report: Report = print) -> None:
                 else:
                     _follow(fleet, node, primary, report)
             if problem := await_agreement(fleet, containers, report):
-                raise CheckFailed(f"the stack is not as declared after nodes have returned to their shards: {problem}")
+                raise CheckFailed("the stack is not as declared after nodes have returned to their shards: ", problem)
     raise CheckFailed(f"{', '.join(steps)} did not stay in the shards for which they were placed; somebody else moves replicas")
 
 

@@ -38,6 +38,8 @@ from topologies.converge.parameters import apply_parameters
 from topologies.converge.silent_nodes import SilentNodes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
+from topologies.next_steps import Remedy
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.reshard.description import consequences, headline, move_lines, outcome
 from topologies.reshard.key_mover import Progress
@@ -143,11 +145,11 @@ def _await_staying(access: Access, report: Report) -> None:
             if not silent:
                 return
             if failed := silent_nodes.check(observation):
-                raise CheckFailed(f"stack {inventory.stack} keeps its sentinels, which go on watching, because {failed}")
+                raise CheckFailed(f"stack {inventory.stack} keeps its sentinels, which go on watching, because ", failed)
             if not wait.pause(silent[0].problem):
                 raise Unreachable(
-                    f"stack {inventory.stack} keeps its sentinels, which go on watching, because {silent[0].problem}; bring "
-                    f"{', '.join(node.name for node in silent)} back first (`redis-topologies up --stack {inventory.stack}`)"
+                    f"stack {inventory.stack} keeps its sentinels, which go on watching, because {silent[0].problem}",
+                    Remedy.UP(inventory.stack, when=f"to bring {', '.join(node.name for node in silent)} back first"),
                 )
 
 
@@ -281,9 +283,9 @@ def _require_empty(observation: Observation, leaving: Collection[NodeEntry]) -> 
         if state.is_primary and state.keys:
             stack = observation.stack
             raise CheckFailed(
-                f"{node.name} was to leave, serves no slot and still holds {state.keys} keys. Nothing was removed; look at them "
-                f"with `redis-topologies cli --stack {stack} --node {node.name}`, "
-                f"or let `redis-topologies repair --stack {stack}` decide"
+                f"{node.name} was to leave, serves no slot and still holds {plural(state.keys, 'key')}. Nothing was removed",
+                Remedy.REPAIR(stack),
+                Remedy.CLI(stack, "--node", node.name, when="to look at them first"),
             )
 
 

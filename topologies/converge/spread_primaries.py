@@ -35,4 +35,4 @@ def spread_primaries(access: Access, report: Report = print) -> int:
             count += 1
         with Fleet(access) as fleet:
             if problem := await_agreement(fleet, Containers(inventory), report):
-                raise CheckFailed(f"the stack is not as declared after a switchover: {problem}")
+                raise CheckFailed("the stack is not as declared after a switchover: ", problem)

@@ -12,18 +12,18 @@ from topologies.converge.wait_until_settled import COPY_SECONDS
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import PLACEHOLDER, Observation, look, observe
 from topologies.hosts.node_containers import DATA, Containers
+from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
-from topologies.stack.consent import consent_command
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access, Inventory
 from topologies.standby.compatibility import require_compatible, require_fits_server
 from topologies.standby.record import REFUSALS, recorded_site
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source, read_source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites, forced
+from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites
 from topologies.waiting import Wait, wait_until
 
 LINK_SECONDS = 30.0
@@ -94,7 +94,7 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
     if is_blank(observation) or (both := _replacement(site, observation)) is None:  # a late node may have a later record
         return
     if not both.other_claim.was_forced and _keys(observation):
-        raise CheckFailed(f"{both.text}; {both.remedy}")
+        raise CheckFailed(both.text, *both.advice)
     report(f"{both.other} was promoted while {site.name} was away, so {site.name} keeps its data aside and follows it")
     other = other_site(access, site.read(answering(observation)))
     give_way(site, answering(observation), has_other_data=other is not None and _keys(observe(other.access)) > 0)
@@ -115,14 +115,14 @@ def _await_all_nodes(fleet: Fleet, inventory: Inventory, report: Report) -> None
         if failed := silent_nodes.check(observation, ignored=restarted):
             others = (node for node in inventory.data_nodes if node.name not in restarted)
             if (waiting := next(filter(containers.waits_for_a_person, others), None)) is None:
-                raise CheckFailed(f"stack {inventory.stack} is not complete: {failed}")
+                raise CheckFailed(f"stack {inventory.stack} is not complete: ", failed)
             report(f"{waiting.name} waits for a successor, but the other site has taken over: it starts as a replica")
             containers.run(waiting, FOLLOW_NOBODY)
             containers.restart(waiting)
             restarted.append(waiting.name)
         return ", ".join(node.name for node in observation.nodes if not node.reachable or node.loading)
 
-    remedy = f"run `redis-topologies up --stack {inventory.stack}` again"
+    remedy = Remedy.UP(inventory.stack)
     wait_until(f"all nodes of {inventory.stack}", absent, LINK_SECONDS, POLL_SECONDS, remedy=remedy)
 
 
@@ -167,16 +167,20 @@ def _place_blank_source(site: Site, fleet: Fleet, observation: Observation, repo
 def require_no_copy(stack: str, standby: Observation, data_nodes: Collection[str]) -> None:
     """Raises ToolkitError unless the standby of a blank stack is known to be empty too. Pure."""
     refused = f"stack {stack} has no data, and takes no writes because its standby {standby.stack}"
-    start_empty = f"To start empty instead, run {consent_command(stack)}"
+    start_empty = Remedy.UP_WITH_LOSS(stack, when="to start empty instead", gives_up="that copy")
     if keys := _keys(standby):
         raise CheckFailed(
-            f"{refused} has {keys:,} keys. To go on with them and give up any later writes, run {forced(standby.stack)}, and "
-            f"then `up` again. {start_empty}"
+            f"{refused} has {keys:,} keys",
+            Remedy.PROMOTE_WITH_LOSS(
+                standby.stack, when="to go on with them", gives_up="any later writes", then="run `up` again"
+            ),
+            start_empty,
         )
     if silent := [node for node in map(standby.of, data_nodes) if not node.reachable or node.loading]:
         raise Unreachable(
-            f"{refused} may have it: {silent[0].problem or f'{silent[0].name} is loading'}. Bring that site back with "
-            f"`redis-topologies up --stack {standby.stack}`, and run `up` again. {start_empty}"
+            f"{refused} may have it: {silent[0].problem or f'{silent[0].name} is loading'}",
+            Remedy.UP(standby.stack, when="to bring that site back", then="`up` of this stack again"),
+            start_empty,
         )
 
 
@@ -194,8 +198,8 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
     was_forced = any(record.was_forced for record in records.values())
     if was_forced or any(not observation.of(name).is_unplaced for name in new):
         successor = recorded_site(records) or site.name
-        again = forced(site.name) if was_forced else f"`redis-topologies promote --stack {successor}`"
-        raise CheckFailed(f"stack {site.name} has no primary, and a promotion has not reached all its nodes; run {again} again")
+        again = Remedy.PROMOTE_WITH_LOSS(site.name) if was_forced else Remedy.PROMOTE(successor)
+        raise CheckFailed(f"stack {site.name} has no primary, and a promotion has not reached all its nodes", again)
     try:
         other = other_site(site.access, records)
         if (source := Source.of(other.access) if other else foreign_source(site.access)) is None:
@@ -238,7 +242,7 @@ def await_links(
                 raise CheckFailed(f"{name} of {site.name} keeps its data, because {reason}; {remedy.format(stack=site.name)}")
         if not (whole.left and quiet.pause(", ".join(waiting))):
             site.follower(waiting, "probe")
-            raise CheckFailed(f"timed out waiting for {what}; it keeps trying, see `redis-topologies status --stack {site.name}`")
+            raise CheckFailed(f"timed out waiting for {what}; it keeps trying", Remedy.STATUS(site.name))
 
 
 def update_standby(access: Access, observation: Observation, report: Report) -> None:
@@ -255,8 +259,8 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
     known = recorded_site(records)
     if spec.standby_of and known != spec.standby_of.stack:
         raise CheckFailed(
-            f"stack {site.name} has data of its own, so it does not become a standby. Remove standby_of, or delete that data "
-            f"first: `redis-topologies down --stack {site.name} --data delete`"
+            f"stack {site.name} has data of its own, so it does not become a standby. Remove standby_of",
+            Remedy.DELETE_DATA(site.name, when="to make it one", gives_up="that data"),
         )
     if known is None:
         return
@@ -270,7 +274,7 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
         site.record_promotion([name for name in names if records[name].promoted_at < promoted_at], promoted_at)  # new nodes
         there = observe(other.access)
         if both := compare_sites(site.name, records, other, there):
-            report(f"warning: {both.text}; {both.remedy}")
+            report(advised(f"warning: {both.text}", *both.advice))
             return
         other.write_link(answering(there), Source.of(access))
         if silent := [node.problem for node in there.nodes if node.problem]:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from topologies.errors import CheckFailed
 from topologies.health.observation import NodeState
+from topologies.next_steps import Remedy
 from topologies.stack.inventory import Inventory
 
 
@@ -21,7 +22,7 @@ def choose_successor(candidates: Sequence[NodeState], inventory: Inventory) -> N
     stack = inventory.stack
     raise CheckFailed(
         f"stack {stack} lacks a primary, and nobody was promoted: {copies} may be outdated, because none has been in sync since "
-        f"its start. Bring back the primary's volume, or see their ages with `redis-topologies status --stack {stack}`. "
-        f"The writes that {best.name} lacks are lost if you promote it with "
-        f"`redis-topologies switchover --stack {stack} --accept-loss --to {best.name}`"
+        "its start. Bring back the primary's volume",
+        Remedy.STATUS(stack, when="to see the ages of the copies"),
+        Remedy.TAKEOVER(stack, "--to", best.name, when="if it is lost", gives_up=f"the writes that {best.name} lacks"),
     )

@@ -64,7 +64,7 @@ def add_temporary_replicas(access: Access, surge: Surge, report: Report, gone: A
             _, problem = await_settled(fleet, containers, report, lambda observation: _silent(observation, missing))
             if problem:
                 _remove(containers, missing)
-                raise CheckFailed(f"a temporary replica with the new image does not work, so no node was replaced: {problem}")
+                raise CheckFailed("a temporary replica with the new image does not work, so no node was replaced: ", problem)
         reach_shape(fleet, whole, report, gone=gone)
         if inventory.sentinels:
             for node in missing:

@@ -214,7 +214,7 @@ def of_data(data: Mapping[str, Any]) -> Digest:
             int(data.get("definition", 1)),
         )
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise InvalidInput(f"this is no digest as redis-topologies digest --json prints it: {error!r}") from None
+        raise InvalidInput(f"this is no digest as `digest --json` prints it: {error!r}") from None
 
 
 def add_parts(parts: Iterable[Part]) -> Part:

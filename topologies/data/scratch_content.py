@@ -146,7 +146,7 @@ def _pack_part(name: str, part: SnapshotPart) -> Iterator[bytes]:
 
 
 def _changed(path: Path) -> InvalidInput:
-    return InvalidInput(f"{path} changed while it was read; use a copy, or move a running server with redis-topologies migrate")
+    return InvalidInput(f"{path} changed while it was read; use a copy, or move a running server with `migrate`")
 
 
 def _header(name: str, kind: bytes, mode: int, size: int) -> bytes:

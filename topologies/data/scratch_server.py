@@ -39,6 +39,7 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.remote_engine import is_engine_remote, tunnel
+from topologies.next_steps import Remedy
 from topologies.servers.connect import is_redis_at, open_client, take_connection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import uncovered
@@ -185,9 +186,7 @@ def scratch_server(
             container = _create(engine, stack, purpose, image, YIELD + _cut(content) + command, content)
     except ImageNotFound:
         engine.close()
-        raise Unreachable(
-            f"there is no image {image} to load a snapshot with; run `redis-topologies up --stack {stack}`"
-        ) from None
+        raise Unreachable(f"there is no image {image} to load a snapshot with", Remedy.UP(stack)) from None
     except DockerException as error:
         engine.close()
         raise Unreachable(f"no scratch server can be made: {error}") from None

@@ -16,6 +16,7 @@ from topologies.data.server_digest import CALL_MS, UNSHARED_CALL_MS, DigestReade
 from topologies.errors import Undetermined, Unreachable
 from topologies.health.observation import Observation, look
 from topologies.health.slots import cluster_slots, require_all_slots
+from topologies.next_steps import Remedy
 from topologies.servers.key_connection import LOOPBACK, KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
@@ -129,8 +130,9 @@ def nodes_to_read(observation: Observation, access: Access, source: Source) -> l
         primaries = [node.name for node in observation.nodes if node.is_primary and not node.is_unplaced]
         if len(primaries) != 1:
             raise Unreachable(
-                f"stack {inventory.stack} has {len(primaries)} primaries that answer ({', '.join(primaries) or 'none'}); "
-                "a digest needs exactly one; look with redis-topologies status"
+                f"stack {inventory.stack} has {len(primaries)} primaries that answer ({', '.join(primaries) or 'none'}), and a "
+                "digest needs exactly one",
+                Remedy.STATUS(inventory.stack),
             )
         replicas = {primaries[0]: tuple(n.name for n in observation.nodes if n.info and not n.is_primary)}
     if source == "primary":

@@ -11,6 +11,7 @@ from topologies.drills.judge.objectives import backup_objectives, policy_of
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
+from topologies.next_steps import Remedy, advised
 from topologies.plural import plural
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.failover_time import FaultKind
@@ -189,8 +190,8 @@ class Drill(_Model):
             return f"{self.name} needs several Docker hosts, and {inventory.stack} has one"
         spreads = inventory.topology != "cluster" or inventory.spec.get("healing", {}).get("spread")
         if self.fault.do in SELF_HEALING and not spreads:
-            turn_on = f"redis-topologies up --stack {inventory.stack} --set healing.spread=true"
-            return f"{self.name} needs spreaders, and {inventory.stack} has none; run `{turn_on}`"
+            turn_on = Remedy.UP(inventory.stack, "--set", "healing.spread=true")
+            return advised(f"{self.name} needs spreaders, and {inventory.stack} has none", turn_on)
         if self.fault.target == "zone" and not 1 < zones < hosts:
             return f"{self.name} needs a zone with several of the hosts, and others; {inventory.stack} has none"
         return None

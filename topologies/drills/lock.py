@@ -14,6 +14,7 @@ from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.errors import Busy, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, create_container, remove_container
+from topologies.next_steps import Remedy
 from topologies.stack.inventory import Access
 from topologies.stack.lock import DRILL
 from topologies.stack.runs import is_alive
@@ -57,8 +58,7 @@ def load_lock(containers: StackContainers, drill: str) -> Iterator[None]:
 
 def _busy(containers: StackContainers) -> Busy:
     stack, holder = containers.inventory.stack, _labels(containers).get(HOLDER, "it ended just now")
-    heal = f"redis-topologies drill heal --stack {stack}"
-    return Busy(f"a drill runs on stack {stack} already: {holder}. If it is dead, run `{heal}`")
+    return Busy(f"a drill runs on stack {stack} already: {holder}", Remedy.HEAL_DRILL(stack, when="if it is dead"))
 
 
 def _labels(containers: StackContainers) -> dict[str, str]:

@@ -16,6 +16,7 @@ from topologies.drills.load.load_plan import SlotRanges
 from topologies.drills.load.processes import LoadProcesses
 from topologies.errors import ToolkitError
 from topologies.hosts.update_stack import update_stack
+from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
@@ -247,8 +248,8 @@ class RepetitionRun:
             try:
                 self.fault.heal()
             except ToolkitError as error:
-                heal = f"redis-topologies drill heal --stack {self.access.inventory.stack}"
-                self.problems.append(f"{self.fault.name} could not be healed: {error}; run `{heal}`")
+                heal = Remedy.HEAL_DRILL(self.access.inventory.stack)
+                self.problems.append(advised(f"{self.fault.name} could not be healed: ", error, heal))
 
 
 def wait_until_steady(access: Access, seconds: float, report_progress: Report, settle_seconds: float = 0.0) -> str | None:

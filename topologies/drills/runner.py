@@ -38,6 +38,7 @@ from topologies.health.drift import settings_drift
 from topologies.health.hosts import majority_warnings
 from topologies.health.observation import Observation, observe
 from topologies.monitoring.operations import noted
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.servers.announcements import announced_operation
 from topologies.servers.node_connections import Fleet
@@ -190,7 +191,7 @@ class DrillRunner:
         if self._problems:  # its clients may have ended before they could remove what they wrote
             found = remove_leftover_keys(self._access, TIDY_SECONDS)
             left = [name for name, answer in found.items() if isinstance(answer, ToolkitError)]
-            heal = f"`redis-topologies drill heal --stack {self._access.inventory.stack}` removes them"
+            heal = Remedy.HEAL_DRILL(self._access.inventory.stack, when="to remove them")
             self._notes += [f"Keys of the drill may be left on {', '.join(left)}; {heal}"] if left else []
 
     def _break_and_heal(self, number: int, history: HistoryFile) -> None:

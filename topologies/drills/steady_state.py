@@ -16,6 +16,7 @@ from topologies.health.observation import NodeState, Observation, observe
 from topologies.health.problem_types import StackState
 from topologies.health.shards import live_shards
 from topologies.health.verdict import verdict
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import format_slots
 from topologies.stack.inventory import Access, Inventory, NodeEntry
@@ -43,8 +44,7 @@ def require_steady(access: Access) -> Observation:
     if found.state is not StackState.OK:
         stack = access.inventory.stack
         raise CheckFailed(
-            f"stack {stack} is not in its steady state, so a drill would prove nothing: {found.line}. "
-            f"See `redis-topologies status --stack {stack}`"
+            f"stack {stack} is not in its steady state, so a drill would prove nothing: {found.line}", Remedy.STATUS(stack)
         )
     return observation
 
@@ -69,8 +69,8 @@ def require_other_copies(observation: Observation, inventory: Inventory, ends_al
         return
     if lost := data_in_memory_only(observation):
         raise CheckFailed(
-            f"this drill would delete the data of stack {inventory.stack}: {lost}. Use another stack, or give the data up: "
-            f"redis-topologies up --stack {inventory.stack} --set change.accept_loss=true"
+            f"this drill would delete the data of stack {inventory.stack}: {lost}. Use another stack",
+            Remedy.ALLOW_LOSS(inventory.stack, when="to run it on this one"),
         )
 
 

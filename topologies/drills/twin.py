@@ -54,7 +54,7 @@ def twin_of(inventory: Inventory, megabytes: int, report_progress: Report) -> It
     try:
         remove_abandoned_twins(stack)
     except CheckFailed as error:
-        raise Undetermined(f"not run: {error}") from None
+        raise Undetermined("not run: ", error) from None
     spec = copied_spec(inventory.spec, inventory.engine)
     with throwaway_stack(spec, PURPOSE, stack, report_progress, create_volumes) as twin:
         yield twin

@@ -11,6 +11,7 @@ from functools import cached_property
 from topologies import real_time as time
 from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.health.parameters import NEVER_SECONDS, SYNC_DELAY
+from topologies.next_steps import Message, Remedy, advised, as_message, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
 from topologies.servers.replies import (
@@ -213,8 +214,8 @@ class Observation:
     def require_no_standby(self, action: str) -> None:
         if self.is_standby:
             raise UsageError(
-                f"{action} needs a primary, but stack {self.stack} is a standby; use the other site, or run "
-                f"`redis-topologies promote --stack {self.stack}` first"
+                f"{action} needs a primary, but stack {self.stack} is a standby; use the other site",
+                Remedy.PROMOTE(self.stack, when="to move the writes here first"),
             )
 
     @property
@@ -231,29 +232,21 @@ class Observation:
     def require_open(self, action: str) -> None:
         """Raise Busy if any node is closed for a restore. `action` names the blocked operation in the message."""
         if self.closed_nodes:
-            raise Busy(f"{action} has to wait: {closed_reason(self)}")
+            raise Busy(f"{action} has to wait: ", closed_reason(self))
 
 
-def closed_reason(observation: Observation) -> str:
+def closed_reason(observation: Observation) -> Message:
     """Explain which nodes are closed, why, and how to open them."""
-    names = ", ".join(node.name for node in observation.closed_nodes)
+    names, stack = ", ".join(node.name for node in observation.closed_nodes), observation.stack
     backups = ", ".join(sorted({(node.closed_for or "").removeprefix(CHECK) for node in observation.closed_nodes}))
-    are = "is" if len(observation.closed_nodes) == 1 else "are"
+    closed = f"{names} of stack {stack} {'is' if len(observation.closed_nodes) == 1 else 'are'} closed to applications"
     if observation.has_opened_primaries:
-        return (
-            f"{names} of stack {observation.stack} {are} closed to applications until the restored primary is copied; "
-            f"if no restore is running, run `redis-topologies up --stack {observation.stack}`"
-        )
+        return advised(f"{closed} until the restored primary is copied", Remedy.UP(stack, when="if no restore is running"))
     if is_for_migration(backups):
-        return (
-            f"{names} of stack {observation.stack} {are} closed to applications, because the {backups.replace('-', ' ', 2)} has "
-            "not ended; go on with `redis-topologies migrate`, "
-            f"or give it up with `redis-topologies migrate abandon --stack {observation.stack}`"
-        )
-    return (
-        f"{names} of stack {observation.stack} {are} closed to applications, because the restore of {backups} has not ended; run "
-        f"the same restore again, or give it up with `redis-topologies restore --stack {observation.stack} --abandon`"
-    )
+        ways = Remedy.MIGRATE(stack, when="to go on"), Remedy.ABANDON_MIGRATION(stack, when="to give it up")
+        return advised(f"{closed}, because the {backups.replace('-', ' ', 2)} has not ended", *ways)
+    ways = by_hand("run the same restore again"), Remedy.ABANDON_RESTORE(stack, when="if you do not need it")
+    return advised(f"{closed}, because the restore of {backups} has not ended", *ways)
 
 
 def lag_bytes(observation: Observation, inventory: Inventory, name: str) -> int | None:
@@ -290,7 +283,7 @@ def look(fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_SECONDS) -
 
 def _state(node: NodeEntry, answer: NodeState | ToolkitError) -> NodeState:
     if isinstance(answer, ToolkitError):
-        return NodeState(node.name, problem=str(answer), foreign=isinstance(answer, NotOurs))
+        return NodeState(node.name, problem=as_message(answer).reason, foreign=isinstance(answer, NotOurs))
     return answer
 
 

@@ -70,7 +70,10 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
 
 
 def _full_memory(name: str, used_bytes: int) -> Problem:
-    remedy = f"delete keys, or give the nodes twice the memory: {more_memory('{stack}', used_bytes)}"
+    remedy = (
+        "delete keys, or give the nodes twice the memory: "
+        f"{more_memory('STACK', used_bytes).command().replace('STACK', '{stack}')}"
+    )
     return PlainProblem("full", (name,), f"{name} refuses writes, because its memory is full", remedy=remedy)
 
 

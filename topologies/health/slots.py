@@ -7,6 +7,7 @@ from functools import cached_property
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.health.observation import ClusterView, Observation
 from topologies.health.shards import LiveShard, live_shards
+from topologies.next_steps import Remedy
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, ranges_of, slot_total, slots_in, uncovered
 from topologies.stack.inventory import Inventory
 
@@ -172,11 +173,12 @@ def require_all_slots(slots: ClusterSlots) -> None:
     stack = slots.inventory.stack
     if slots.unserved:
         raise Unreachable(
-            f"slots {format_slots(slots.unserved)} of stack {stack} are served by no primary that answers; see what is wrong "
-            f"with `redis-topologies repair --stack {stack} --dry-run`"
+            f"slots {format_slots(slots.unserved)} of stack {stack} are served by no primary that answers",
+            Remedy.PLAN_REPAIR(stack, when="to see what is wrong"),
         )
     if slots.claimed_twice:
         raise CheckFailed(
             f"slots {format_slots(ranges_of(slots.claimed_twice))} of stack {stack} are claimed by two primaries; nothing was "
-            f"moved. Run `redis-topologies repair --stack {stack} --dry-run`"
+            "moved",
+            Remedy.PLAN_REPAIR(stack),
         )

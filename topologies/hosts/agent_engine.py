@@ -7,6 +7,7 @@ would write to the archive of the first one, and each would remove what the othe
 from collections.abc import Collection, Mapping
 
 from topologies.hosts.docker_client import docker_client
+from topologies.next_steps import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 
 
@@ -25,8 +26,8 @@ def agent_elsewhere(
     """Why `present` is not the engine to run `up` or `down` with, when the agent was `noted` on another one. Pure."""
     if not noted or not present or noted == present or LOCAL_HOST in forgotten:
         return None
-    return (
+    return advised(
         f"the backup agent of stack {stack} runs on the machine {noted['machine']}, and a second one would damage what it has "
-        "stored. Run this command there; if that machine is lost for good: "
-        f"redis-topologies hosts forget {LOCAL_HOST} --stack {stack}"
+        "stored. Run this command there",
+        Remedy.FORGET_HOST(stack, LOCAL_HOST, when="if that machine is lost for good"),
     )

@@ -21,6 +21,7 @@ from topologies.hosts import podman
 from topologies.hosts.docker_context import DockerEndpoint, chosen_endpoint
 from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
+from topologies.next_steps import Remedy
 from topologies.real_time import monotonic
 from topologies.spec.host_names import LOCAL_HOST
 
@@ -169,7 +170,8 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
         if address.startswith(SSH):
             reason = last_error(address).rstrip(".") or "no answer"
             raise Unreachable(
-                f"no Docker engine answers at {address}: {reason}; `docker -H {address} info` must work without a question"
+                f"no Docker engine answers at {address}: {reason}",
+                Remedy.DOCKER(address, "info", when="to see whether it answers without a question"),
             ) from None
         if isinstance(error, TLSParameterError):
             raise Unreachable(
@@ -186,8 +188,8 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
         if not is_chosen:
             raise Unreachable(f"no Docker engine answers at {address}: {' '.join(str(error).split())}") from None
         raise Unreachable(
-            f"no Docker engine answers at {address}; start it, or set DOCKER_HOST to one that runs "
-            "(`docker context ls` shows yours)"
+            f"no Docker engine answers at {address}; start it, or set DOCKER_HOST to one that runs",
+            Remedy.DOCKER(None, "context", "ls", when="to list yours"),
         ) from None
 
 

@@ -14,6 +14,7 @@ from docker.errors import APIError, NotFound
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts.images.deployed_image import deployed_image_id
 from topologies.hosts.stack_engines import StackEngines
+from topologies.next_steps import Message, Remedy, advised
 from topologies.stack.inventory import Inventory, NodeEntry
 
 ANSWER_SECONDS = 60
@@ -93,9 +94,7 @@ class Containers:
             patience = self._stop_seconds if patience_seconds is None else patience_seconds
             self._engines.of(node).api.restart(node.container, timeout=patience)
         except NotFound:
-            raise CheckFailed(
-                f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
-            ) from None
+            raise CheckFailed(self._missing(node)) from None
         except APIError as error:
             raise CheckFailed(f"{node.container} cannot be restarted: {error.explanation or error}") from None
 
@@ -140,9 +139,7 @@ class Containers:
         """
         found = self.inspect(pattern)
         if found is None:
-            raise CheckFailed(
-                f"there is no container {pattern.container}; run `redis-topologies up --stack {self.inventory.stack}`"
-            )
+            raise CheckFailed(self._missing(pattern))
         config = like(found, pattern, node, self.inventory.network.name, label) | {"Image": image, "User": user}
         try:
             api = self._engines.of(node).api
@@ -181,14 +178,15 @@ class Containers:
             try:
                 do(self._engines.of(node).api, node.container)
             except NotFound:
-                raise CheckFailed(
-                    f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
-                ) from None
+                raise CheckFailed(self._missing(node)) from None
             except APIError as error:
                 raise CheckFailed(f"{node.container}: {error.explanation or error}") from None
 
         with ThreadPoolExecutor() as pool:
             list(pool.map(one, nodes))
+
+    def _missing(self, node: NodeEntry) -> Message:
+        return advised(f"there is no container {node.container}", Remedy.UP(self.inventory.stack))
 
     def gave_up(self, nodes: Iterable[NodeEntry]) -> str | None:
         """Return why one of these unreachable nodes cannot start, or None if they all still may.
@@ -198,7 +196,7 @@ class Containers:
         for node in nodes:
             found = self.inspect(node)
             if found is None:
-                return f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
+                return self._missing(node)
             state, count = found["State"], int(found["RestartCount"])
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS

@@ -10,6 +10,7 @@ from docker.errors import DockerException
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.state_on_host import StateOnHost
+from topologies.next_steps import Remedy
 from topologies.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.pulumi_cli.state_file import revealed
@@ -54,8 +55,8 @@ class StateGuard:
         newest = self._newest(hosts, copies)
         raise OlderState(
             f"Pulumi's state is older than stack {self._stack}, which was last changed at {newest.written:%Y-%m-%d %H:%M %Z}. "
-            "Using it could bring back revoked passwords or remove nodes, so nothing was changed. "
-            f"`redis-topologies recover --stack {self._stack}` takes the current state from the stack, and restarts nothing"
+            "Using it could bring back revoked passwords or remove nodes, so nothing was changed",
+            Remedy.RECOVER(self._stack, when="to take the current state from the stack without a restart"),
         )
 
     def catch_up(self) -> StateCopy | None:
@@ -149,9 +150,17 @@ class StateGuard:
             return copies[-1]
         raise OlderState(
             f"Pulumi's state is older than stack {self._stack}: it has passwords that were revoked, so nothing was changed. The "
-            "stack has no copy of its current state, so put the newer one back. If that is lost, run `redis-topologies pulumi "
-            f"stack rm --force --preserve-config {self._home.name}`, then `up`: the data stays, but nodes restart with new "
-            "passwords"
+            "stack has no copy of its current state, so put the newer one back",
+            Remedy.PULUMI(
+                None,
+                "stack",
+                "rm",
+                "--force",
+                "--preserve-config",
+                str(self._home.name),
+                when="if that is lost",
+                then="`up`: the data stays, but nodes restart with new passwords",
+            ),
         )
 
 

@@ -10,6 +10,7 @@ from docker.errors import APIError
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.spec.fields.stack import HostSpec
 from topologies.waiting import Wait, wait_until
@@ -43,14 +44,16 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
         report(f"left out: {line}")
     if len(set(swarms.values())) > 1:
         listed = ", ".join(swarms)
-        raise CheckFailed(f"{listed} manage different swarms; leave all but one with `docker swarm leave --force`")
+        raise CheckFailed(
+            f"{listed} manage different swarms", Remedy.DOCKER(None, "swarm", "leave", "--force", when="on all of them but one")
+        )
     if any(map(lacks_leader, states.values())):
         raise CheckFailed(f"{NO_LEADER}; start them, or open TCP 2377 between them")
     for name, info in states.items():
         if name not in swarms and info["Swarm"]["LocalNodeState"] != "inactive":
             raise CheckFailed(
-                f"host {name} is in a swarm that it does not manage; run `docker node promote` for it on a manager of that, or "
-                f"`docker -H {hosts[name].docker} swarm leave --force`"
+                f"host {name} is in a swarm that it does not manage; promote it to a manager there",
+                Remedy.DOCKER(hosts[name].docker, "swarm", "leave", "--force", when="to take it out instead"),
             )
     first = next(iter(swarms), next(iter(clients)))
     try:

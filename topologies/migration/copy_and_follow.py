@@ -30,6 +30,7 @@ from topologies.migration.source_flows import Flows, Status, Watch
 from topologies.migration.source_server import SourceConnection
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import stack_as_source, stack_as_target
+from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
@@ -86,18 +87,18 @@ def copy_source(
 @contextmanager
 def resumed(record: Record, access: Access, say: Report, report: Watch) -> Iterator[Flows]:
     """Resume the flows that `copy_source` has synced. Raises CheckFailed if that is not possible."""
-    again = f"copy everything again with `redis-topologies migrate run --stack {access.inventory.stack}`"
+    again = Remedy.MIGRATE(access.inventory.stack, when="to copy everything again")
     flows = _left(record.source, access, say, report)
     if flows is None:
-        raise CheckFailed(f"what an earlier run has copied is not complete any more: {again}")
+        raise CheckFailed("what an earlier run has copied is not complete any more", again)
     try:
         if not flows.open():
-            raise CheckFailed(f"nothing was copied yet: {again}")
+            raise CheckFailed("nothing was copied yet", again)
         require_limits(access, say, flows.source_bytes())
         flows.copy()
         yield flows
     except StartAgain as error:
-        raise CheckFailed(f"{error}: {again}") from None
+        raise CheckFailed(error, again) from None
     finally:
         flows.close()
 
@@ -144,11 +145,13 @@ def _require_other_servers(source: Source, access: Access, shards: TargetShards)
 
 
 def has_taken_over(record: Record, stack: str) -> str:
-    return (
-        f"stack {stack} has taken over from {record.source.primaries[0]} already: "
-        "end that with `redis-topologies migrate confirm --stack "
-        f"{stack}`, or return with `redis-topologies migrate back --stack {stack}`. If the stack has lost its data since then, "
-        f"`redis-topologies migrate abandon --stack {stack}` lets applications write to the source again"
+    return advised(
+        f"stack {stack} has taken over from {record.source.primaries[0]} already",
+        Remedy.CONFIRM_MIGRATION(stack, when="to end that"),
+        Remedy.MIGRATE_BACK(stack, when="to return"),
+        Remedy.ABANDON_MIGRATION(
+            stack, when="if the stack has lost its data since then, and applications shall write to the source again"
+        ),
     )
 
 
@@ -209,7 +212,7 @@ def require_limits(access: Access, say: Report, coming_bytes: int = 0) -> None:
             raise problem
         if problem:
             raise CheckFailed(
-                f"{name} {problem}: raise memory.maxmemory, run `redis-topologies up`, and then the same command again"
+                f"{name} {problem}", Remedy.UP(access.inventory.stack, first="raise memory.maxmemory", then="this command again")
             )
 
 

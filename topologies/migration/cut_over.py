@@ -27,6 +27,7 @@ from topologies.migration.source import Source, no_return_to
 from topologies.migration.source_flows import Flows, Status, Watch, now_ms, remove_checkpoints
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
+from topologies.next_steps import Blank, Remedy
 from topologies.progress import Report
 from topologies.servers.closed_for_restore import CHECK, is_for_migration
 from topologies.stack.inventory import Access
@@ -146,7 +147,8 @@ def go_back(access: Access, discard: bool, say: Report, report: Watch) -> Switch
         source = record.source
         if record.state == "copying":
             raise CheckFailed(
-                f"the applications are still at {source.primaries[0]}; `redis-topologies migrate abandon` gives the copy up"
+                f"the applications are still at {source.primaries[0]}",
+                Remedy.ABANDON_MIGRATION(stack, when="to give the copy up"),
             )
         if problem := no_return_to(source.engine, source.version):
             raise CheckFailed(f"{problem}. Nothing was changed")
@@ -157,9 +159,9 @@ def go_back(access: Access, discard: bool, say: Report, report: Watch) -> Switch
             if record.state != "returned":
                 if not discard and (risk := find_return_risk(access, source, old)):
                     raise HoldsData(
-                        f"{risk}: what only {source.primaries[0]} holds would be lost. Nothing was changed; "
-                        f"`redis-topologies migrate abandon --stack {stack}` ends the migration and leaves both as they are; "
-                        f"`redis-topologies migrate back --stack {stack} --accept-loss` gives that data up"
+                        f"{risk}: what only {source.primaries[0]} holds would be lost. Nothing was changed",
+                        Remedy.ABANDON_MIGRATION(stack, when="to end the migration and leave both as they are"),
+                        Remedy.MIGRATE_BACK_WITH_LOSS(stack, when="to return all the same", gives_up="that data"),
                     )
                 present = stack_as_source(access)
                 require_same_time(source, present)
@@ -180,9 +182,7 @@ def confirm(access: Access) -> None:
         record = _require_record(stack)
         refuse_during_return(record, stack)
         if record.state != "moved":
-            raise CheckFailed(
-                f"stack {stack} has not taken over yet; `redis-topologies migrate cut-over --stack {stack}` does that"
-            )
+            raise CheckFailed(f"stack {stack} has not taken over yet", Remedy.CUT_OVER(stack))
         open_stack(access, record)
         forget_everything(stack)
 
@@ -250,9 +250,7 @@ def _with_present_replicas(source: Source) -> Source:
 def _require_same_shards(source: Source, present: Source) -> None:
     """Raises CheckFailed after a reshard of the source: to a relay, keys that move to a new shard look deleted."""
     if {server.slots for server in source.primaries} != {server.slots for server in present.primaries}:
-        raise CheckFailed(
-            "slots of the source have moved since the copy; copy everything again with `redis-topologies migrate run`"
-        )
+        raise CheckFailed("slots of the source have moved since the copy", Remedy.MIGRATE(when="to copy everything again"))
 
 
 def _followed(flows: Flows, source: Source) -> list[dict[str, str]]:
@@ -282,8 +280,10 @@ def _require_hardly_anything_lost(flows: Flows, record: Record, stack: str) -> N
     remove_relays(stack, FROM_STACK)  # nothing was changed, so nothing was interrupted either
     raise HoldsData(
         f"{surplus:,} of {total:,} keys are at {record.source.primaries[0]}, but not in stack {stack}. They were kept. If "
-        "applications have deleted them, --accept-loss deletes them there, too. If the stack has lost them, give it up instead: "
-        f"`redis-topologies down --stack {stack} --data delete` lets applications write to the source again"
+        "applications have deleted them, --accept-loss deletes them there, too",
+        Remedy.DELETE_DATA(
+            stack, when="if the stack has lost them, and applications shall write to the source again", gives_up="the stack"
+        ),
     )
 
 
@@ -334,7 +334,9 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
 def _require_record(stack: str) -> Record:
     record = read_record(stack)
     if record is None:
-        raise CheckFailed(f"there is no migration into stack {stack}; begin with `redis-topologies migrate run`")
+        raise CheckFailed(
+            f"there is no migration into stack {stack}", Remedy.MIGRATE(stack, "--from", Blank("URL"), when="to begin one")
+        )
     return record
 
 

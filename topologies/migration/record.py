@@ -13,6 +13,7 @@ from topologies.migration.relay import TO_STACK, prepared_file, read_file, relay
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login
 from topologies.migration.target import stack_login
+from topologies.next_steps import Remedy
 from topologies.stack.pulumi import load_access
 
 FILE = "record.json"
@@ -68,7 +69,7 @@ def _with_present_login(source: Source) -> Source:
 def refuse_during_return(record: Record | None, stack: str) -> None:
     """Raises CheckFailed when a return was killed at its very end, when the source could be open already."""
     if record and record.state == "returned":
-        raise CheckFailed(f"a return was interrupted: end it first with `redis-topologies migrate back --stack {stack}`")
+        raise CheckFailed("a return was interrupted", Remedy.MIGRATE_BACK(stack, when="to end it first"))
 
 
 def write_record(stack: str, record: Record) -> None:

@@ -33,6 +33,7 @@ from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_facts import VECTOR_SETS
 from topologies.migration.source_server import Login, SourceServer
+from topologies.next_steps import Remedy
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.replies import info_fields, module_names
 from topologies.spec.host_names import LOCAL_HOST
@@ -253,9 +254,7 @@ def start_relays(stack: str, purpose: str, engine: Engine | str, source: Source)
             )
             relays.append(_start_on_best_route(client, description, source.login, server))
     except ImageNotFound:
-        raise Unreachable(
-            f"there is no image {image} for a replica of the source; run `redis-topologies up --stack {stack}`"
-        ) from None
+        raise Unreachable(f"there is no image {image} for a replica of the source", Remedy.UP(stack)) from None
     except DockerException as error:
         raise Unreachable(f"no replica of the source can be made: {error}") from None
     return relays

@@ -13,6 +13,7 @@ from topologies.migration.source_flows import remove_checkpoints
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
+from topologies.next_steps import Remedy
 from topologies.stack.pulumi import load_access
 
 
@@ -58,10 +59,9 @@ def require_complete_source(stack: str) -> None:
     record, returns = read_record(stack), relay_containers(stack, FROM_STACK)
     if record and record.state == "moved" and returns:
         raise UsageError(
-            f"a return to {record.source.primaries[0]} was interrupted, so only stack {stack} has all data: end it with "
-            f"`redis-topologies migrate back --stack {stack}`, or give the source up with "
-            f"`redis-topologies migrate confirm --stack {stack}`. "
-            "Nothing was changed"
+            f"a return to {record.source.primaries[0]} was interrupted, so only stack {stack} has all data. Nothing was changed",
+            Remedy.MIGRATE_BACK(stack, when="to end it"),
+            Remedy.CONFIRM_MIGRATION(stack, when="to give the source up"),
         )
 
 
@@ -86,8 +86,9 @@ def source_to_release(stack: str, record: Record) -> Iterator[SourceWrites]:
 
 
 def _not_released(stack: str, error: ToolkitError) -> CheckFailed:
-    relay = relay_containers(stack, TO_STACK)[1].name
+    relay = str(relay_containers(stack, TO_STACK)[1].name)
     return CheckFailed(
         f"the source of the migration into stack {stack} may still refuse writes: {error}. Run the same command again when that "
-        f"is solved, or after `docker rm --force {relay}` if you do not need the source any more"
+        "is solved",
+        Remedy.DOCKER(None, "rm", "--force", relay, when="if you do not need the source any more", then="the same command again"),
     )

@@ -251,7 +251,7 @@ class Flows:
 
     def _require_equal(self, comparison: Comparison) -> Comparison:
         if comparison.differences:
-            advice = "`redis-topologies migrate run` with --again" if self.target.is_stack else "the same command"
+            advice = "`migrate run` with --again" if self.target.is_stack else "the same command"
             raise CheckFailed(
                 f"{self.target.name} does not hold what the source holds (the source's and its own): "
                 f"{'; '.join(comparison.differences[:MOST_DIFFERENCES])}. Applications stay where they are; {advice} copies "

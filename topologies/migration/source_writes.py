@@ -72,7 +72,7 @@ class SourceWrites:
             if any(fields.get(field) != value for field, value in self._expected[name].items()):
                 raise CheckFailed(
                     f"{name} is not the primary that was copied: it has restarted or failed over, or another server answers "
-                    "there. Nothing was written to it; copy everything again, with `redis-topologies migrate run` or `back`"
+                    "there. Nothing was written to it; copy everything again, with `migrate run` or `migrate back`"
                 )
 
         list(self._pool.map(check, self._expected))

@@ -20,6 +20,7 @@ from topologies.hosts.node_containers import run_script
 from topologies.monitoring import image, local_http
 from topologies.monitoring.deliveries import TEST_LABEL, Delivery
 from topologies.monitoring.receivers import HEARTBEAT
+from topologies.next_steps import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.waiting import Wait
 
@@ -81,7 +82,7 @@ def read_state(container: Any, stack: str) -> State:
     """Raises Unreachable while the container does not answer, or runs a release that cannot tell."""
     answer = _request(container, image.AGENT_PORT, f"/state?stack={stack}")
     if not answer.startswith("{"):
-        raise OlderRelease(f"the monitoring container runs an earlier release; `redis-topologies up --stack {stack}` replaces it")
+        raise OlderRelease("the monitoring container runs an earlier release", Remedy.UP(stack, when="to replace it"))
     state = State.model_validate_json(answer)
     return state.model_copy(update={"silences": [silence for silence in state.silences if silence.is_for(stack)]})
 
@@ -94,7 +95,7 @@ def _request(container: Any, port: int, path: str, method: str = "GET", body: ob
     except APIError as error:
         code, output = 1, str(error.explanation or error)
     if code:
-        raise Unreachable(f"monitoring does not answer: {output}; see `docker logs {image.CONTAINER}`")
+        raise Unreachable(f"monitoring does not answer: {output}", Remedy.DOCKER_LOGS(None, image.CONTAINER))
     return output
 
 
@@ -109,12 +110,12 @@ class Notifications:
         self._stack = stack
         self._container = find_container(docker_client(LOCAL_HOST))
         if self._container is None or self._container.status != "running":
-            raise Unreachable(f"the monitoring container does not run; `redis-topologies up --stack {stack}` starts it")
+            raise Unreachable("the monitoring container does not run", Remedy.UP(stack))
 
     def state(self) -> State:
         state = read_state(self._container, self._stack)
         if state.registration is None:
-            raise Unreachable(f"monitoring does not know stack {self._stack}; run `redis-topologies up --stack {self._stack}`")
+            raise Unreachable(f"monitoring does not know stack {self._stack}", Remedy.UP(self._stack))
         return state
 
     def test(self) -> dict[str, str | None]:

@@ -28,6 +28,7 @@ from topologies.monitoring.local_http import fetch
 from topologies.monitoring.networking import Networking
 from topologies.monitoring.notifications import find_container, read_state
 from topologies.monitoring.receiver_check import require_valid_receivers
+from topologies.next_steps import Remedy
 from topologies.paths import PACKAGE
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
@@ -281,4 +282,4 @@ def _await_registration(container: Any, stack: str, registration: str) -> None:
             if read_state(container, stack).registration == hashlib.sha256(registration.encode()).hexdigest():
                 return
     log = container.logs(tail=5).decode(errors="replace").strip()
-    raise ToolkitError(f"monitoring does not start: {log or 'its log is empty'}; see `docker logs {image.CONTAINER}`")
+    raise ToolkitError(f"monitoring does not start: {log or 'its log is empty'}", Remedy.DOCKER_LOGS(None, image.CONTAINER))

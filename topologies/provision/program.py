@@ -26,6 +26,7 @@ from topologies.hosts.free_addresses import ALL_PORTS
 from topologies.hosts.host_network import has_address, listening
 from topologies.hosts.owned_objects import inherited_labels
 from topologies.hosts.volume_files import declared_maxmemory, with_existing_nodes, with_unused_volumes
+from topologies.next_steps import Remedy, advised
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.certificates import certified_names
@@ -56,7 +57,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_OCTET
 from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
-from topologies.stack.consent import consent_command, has_consent
+from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE, Locks
 from topologies.stack.spec_project import SpecProject
@@ -89,8 +90,7 @@ class PlanRefused(InvalidInput):
     """The plan does not fit what exists on the engine; nothing was changed."""
 
     def __init__(self, stack: str, reasons: tuple[str, ...]) -> None:
-        lines = "\n".join(f"  - {reason}" for reason in reasons)
-        super().__init__(f"stack {stack} was not changed, because:\n{lines}")
+        super().__init__(f"stack {stack} was not changed, because:", reasons)
 
 
 def run() -> None:
@@ -349,7 +349,7 @@ def _engines(stack: str, spec: Spec, absent: Collection[str]) -> dict[str, docke
     except Unreachable as error:
         if not spec.hosts:
             raise
-        raise Unreachable(f"{error}; `redis-topologies up --stack {stack}` changes the other hosts meanwhile") from None
+        raise Unreachable(error, Remedy.UP(stack, when="to change the other hosts meanwhile")) from None
 
 
 def _with_kept_data(
@@ -403,7 +403,7 @@ def _refuse(stack: str, reasons: tuple[str, ...]) -> None:
 def _announce(plan: Plan, change: "ChangePreview") -> None:
     """Describe a change of topology; raises PlanRefused when it must not be made."""
     losses = () if plan.spec.change.accept_loss or has_consent(plan.stack) else change.losses
-    override = (f"to continue all the same: {consent_command(plan.stack)}",) if losses else ()
+    override = (advised(Remedy.UP_WITH_LOSS(plan.stack, when="to continue all the same")),) if losses else ()
     _refuse(plan.stack, (*change.problems, *losses, *override))
     for line in change.losses:
         pulumi.log.warn(f"accepted: {line}")

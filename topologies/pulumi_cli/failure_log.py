@@ -12,6 +12,7 @@ from tempfile import NamedTemporaryFile
 from typing import IO
 
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
+from topologies.next_steps import Advice, Message, joined
 
 VARIABLE = "REDIS_TOPOLOGIES_FAILURE_LOG"
 ERRORS = {kind.exit_code: kind for kind in (ToolkitError, CheckFailed, Undetermined, UsageError, InvalidInput, Unreachable, Busy)}
@@ -20,7 +21,7 @@ ERRORS = {kind.exit_code: kind for kind in (ToolkitError, CheckFailed, Undetermi
 def as_failure(error: Exception) -> ToolkitError:
     """Give an exception the exit code that it deserves. Only one that we did not expect counts as a bug."""
     if isinstance(error, ToolkitError):
-        return CheckFailed(str(error)) if error.exit_code == ExitCode.BROKEN else error
+        return CheckFailed(error) if error.exit_code == ExitCode.BROKEN else error
     if isinstance(error, OSError):  # includes the errors of Docker's API
         return Unreachable(str(getattr(error, "explanation", None) or error))
     return ToolkitError(f"{type(error).__name__}: {error}")
@@ -28,16 +29,17 @@ def as_failure(error: Exception) -> ToolkitError:
 
 def record(failure: ToolkitError) -> None:
     """Append an error to the file of the command that started Pulumi."""
+    advice = [step.stored() for step in failure.advice]
     # Without the variable Pulumi was run directly, and without the file the command has ended. Pulumi reports the error anyway.
     with suppress(KeyError, OSError), os.fdopen(os.open(os.environ[VARIABLE], os.O_WRONLY | os.O_APPEND), "wb", 0) as file:
-        file.write(f"{json.dumps([failure.exit_code, str(failure)])}\n".encode())
+        file.write(f"{json.dumps([failure.exit_code, str(failure), advice])}\n".encode())
 
 
 def combined(failures: Sequence[ToolkitError]) -> ToolkitError:
     """One error with each message once. It has the exit code of a bug if there is one, and else that of the first failure."""
     codes = [failure.exit_code for failure in failures]
     kind = ToolkitError if ExitCode.BROKEN in codes else ERRORS[codes[0]]
-    return kind("\n".join(dict.fromkeys(map(str, failures))))
+    return kind(joined("\n", {str(failure): failure for failure in failures}.values()))
 
 
 class FailureLog:
@@ -50,7 +52,9 @@ class FailureLog:
     def read(self) -> list[ToolkitError]:
         self._file.seek(0)
         entries = (json.loads(line) for line in self._file if line.endswith("\n"))  # a full disk may cut off the last one
-        return [ERRORS.get(code, CheckFailed)(message) for code, message in entries]
+        return [
+            ERRORS.get(code, CheckFailed)(Message.showing(text, map(Advice.restored, advice))) for code, text, advice in entries
+        ]
 
 
 @contextmanager

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 
+from topologies.next_steps import Remedy, advised
 from topologies.paths import state_folder
 
 VARIABLE, FILE_VARIABLE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
@@ -26,9 +27,17 @@ def describe_wrong(stack: str, environment: Mapping[str, str]) -> str:
         remedy = f"run `unset {VARIABLE}` to use the one in {file or default_file()}, or set it to the right one"
     elif file and Path(file) != default_file() and default_file().exists():
         remedy = f"run `unset {FILE_VARIABLE}` to use the one in {default_file()}, or {remedy}"
-    return (
-        f"stack {stack} was made with another passphrase than that of {used}; {remedy}. Only if it is lost, forget the stack "
-        f"with `redis-topologies pulumi stack rm --force {stack}` and bring it up again: the data stays, the passwords change"
+    return advised(
+        f"stack {stack} was made with another passphrase than that of {used}; {remedy}",
+        Remedy.PULUMI(
+            None,
+            "stack",
+            "rm",
+            "--force",
+            stack,
+            when="only if it is lost",
+            then="bring the stack up again: the data stays, the passwords change",
+        ),
     )
 
 

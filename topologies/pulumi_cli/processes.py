@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.errors import Busy, InvalidInput
+from topologies.next_steps import Remedy
 from topologies.waiting import Wait
 
 PROC = Path("/proc")
@@ -62,8 +63,8 @@ def require_dead(stack: str, pulumi_stack: str, locks: Iterable[PulumiLock]) -> 
     for lock in locks:
         if lock.hostname != socket.gethostname():
             raise Busy(
-                f"a Pulumi on another machine changes stack {stack} ({lock}); wait until it has ended. If it was killed there, "
-                f"run `redis-topologies pulumi cancel --stack {pulumi_stack}`"
+                f"a Pulumi on another machine changes stack {stack} ({lock}); wait until it has ended",
+                Remedy.PULUMI(pulumi_stack, "cancel", when="if it was killed there"),
             )
         # The number may belong to another process by now.
         if process_name(lock.pid) == "pulumi":

@@ -104,8 +104,8 @@ def _move(access: Access, holder: KeyLink, owner: KeyLink, slots: Sequence[int])
         if not isinstance(reply, Refused) or ALREADY_THERE in str(reply):
             continue
         if "OOM" in str(reply):
-            command = more_memory(access.inventory.stack, access.inventory.declared.memory.maxmemory)
-            raise CheckFailed(f"{owner.node.name} has no memory for keys that belong to it; run `{command}`, then repair again")
+            room = more_memory(access.inventory.stack, access.inventory.declared.memory.maxmemory)
+            raise CheckFailed(f"{owner.node.name} has no memory for keys that belong to it", room)
         raise Unreachable(f"{holder.node.name} could not move keys to {owner.node.name}: {reply}")
 
 

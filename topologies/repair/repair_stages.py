@@ -229,7 +229,7 @@ class _ClusterRepair:
 
         _, problem = await_settled(self._fleet, containers, self._report, first_problem)
         if problem:
-            raise CheckFailed(f"a restarted server does not answer: {problem}")
+            raise CheckFailed("a restarted server does not answer: ", problem)
         return [f"{name} was started again and answers" for name in names]
 
     def _introduce(self, steps: Sequence[Step]) -> list[str]:

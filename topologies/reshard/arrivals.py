@@ -7,7 +7,7 @@ from redis.crc import key_slot
 
 from topologies.errors import Undetermined
 from topologies.health.slots import ClusterSlots
-from topologies.reshard.keys_in_flight import replication_id_of
+from topologies.reshard.keys_in_flight import recover_from_files, replication_id_of
 from topologies.reshard.lease import KEY
 from topologies.reshard.slot_contents import slot_sizes
 from topologies.reshard.slot_plan import NOTHING, Move
@@ -31,8 +31,8 @@ class Count:
             raise Undetermined(
                 f"all slots are in place, but they hold {self.found.keys:,} keys where they held {self.keys_before:,}, and "
                 f"{', '.join(self.failed_targets)} failed or was replaced while it received them. Unless those keys expired or "
-                f"were deleted meanwhile, only its files have them: `redis-topologies up --stack {stack}` starts it and keeps "
-                f"these files, and `redis-topologies status --stack {stack}` then says how to get keys back from them"
+                "were deleted meanwhile, only its files have them",
+                *recover_from_files(stack),
             )
 
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from topologies.errors import Undetermined, Unreachable
 from topologies.health.slots import ClusterSlots
+from topologies.next_steps import Remedy
 from topologies.reshard.method import Method
 from topologies.reshard.slot_plan import NOTHING, Move
 from topologies.servers.node_connections import Command, Fleet, Refused
@@ -124,7 +125,7 @@ def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_loc
             wait.restart()
         keep_lock()
         if not wait.pause(", ".join(running)):
-            raise Undetermined(f"{wait.timeout_message}; look with `redis-topologies status`")
+            raise Undetermined(wait.timeout_message, Remedy.STATUS())
 
 
 def cancel(fleet: Fleet, method: Method, nodes: Iterable[str]) -> None:

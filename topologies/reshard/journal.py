@@ -22,6 +22,7 @@ from typing import Any
 from topologies import real_time as time
 from topologies.errors import Busy, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import look, observe
+from topologies.next_steps import Remedy
 from topologies.reshard.lease import KEY
 from topologies.reshard.slot_plan import Move
 from topologies.servers.node_connections import Fleet, Link, Refused
@@ -175,8 +176,10 @@ class Journal:
             if answer[0] == "busy":
                 stack, seconds = self._inventory.stack, int(str(answer[2])) / 1000
                 raise Busy(
-                    f"slots of stack {stack} are being moved by {answer[1]}. If that process is dead, its lock ends within "
-                    f"{seconds:.0f} s; then run `redis-topologies reshard resume --stack {stack}`"
+                    f"slots of stack {stack} are being moved by {answer[1]}",
+                    Remedy.RESUME_RESHARD(
+                        stack, when="if that process is dead", first=f"wait {seconds:.0f} s for its lock to end"
+                    ),
                 )
             self._fields = {"journal": text(answer[1]), "open": text(answer[2])}
             state = _state(text(answer[1]), text(answer[2]), None)
@@ -284,8 +287,10 @@ class Journal:
                 return reply
             code, _, rest = str(reply).partition(" ")
             if any(words in str(reply) for words in NOT_SERVED):
-                repair = f"redis-topologies repair --stack {self._inventory.stack} --dry-run"
-                raise Unreachable(f"the slot of the journal ({KEY}) is not served: {reply}; `{repair}` says why")
+                raise Unreachable(
+                    f"the slot of the journal ({KEY}) is not served: {reply}",
+                    Remedy.PLAN_REPAIR(self._inventory.stack, when="to see why"),
+                )
             if code not in ("MOVED", "ASK"):
                 raise reply
             address, _, port = rest.split()[1].rpartition(":")

@@ -19,6 +19,7 @@ from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.reshard.former_migration import forget_former_migration, harmless_slot
 from topologies.reshard.journal import Journal
@@ -214,9 +215,9 @@ class KeyMover:
         used, most = int(fields["used_memory"]), int(fields["maxmemory"])
         if most and used + arriving > 0.98 * most:
             raise CheckFailed(
-                f"{target.node.name} has no room for {format_bytes(arriving)} more: {format_bytes(used)} of {format_bytes(most)} "
-                "are used. No slot was left half moved. Remove data, or make room with "
-                f"`{more_memory(self._access.inventory.stack, used + arriving)}`"
+                f"{target.node.name} has no room for {format_bytes(arriving)} more: {format_bytes(used)} of "
+                f"{format_bytes(most)} are used. No slot was left half moved. Remove data",
+                more_memory(self._access.inventory.stack, used + arriving),
             )
 
     def _require_no_misplaced_keys(self, target: KeyLink, group: Move) -> None:
@@ -227,9 +228,9 @@ class KeyMover:
         misplaced = sorted({*count_keys(target, group.slots), *self._hidden_keys[name].keys() & group.slots})
         if misplaced:
             raise CheckFailed(
-                f"{target.node.name} holds keys of slots {shorten(misplaced)} that it does not own. Moving these "
-                "slots there could bring deleted keys back, so nothing was moved. Run `redis-topologies repair "
-                f"--stack {self._access.inventory.stack}` first"
+                f"{target.node.name} holds keys of slots {shorten(misplaced)} that it does not own. Moving these slots there "
+                "could bring deleted keys back, so nothing was moved",
+                Remedy.REPAIR(self._access.inventory.stack, then="this command again"),
             )
 
     def _forget_former_migration(self, target: KeyLink) -> None:

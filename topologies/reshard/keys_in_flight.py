@@ -14,6 +14,7 @@ from typing import Any
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observation import MIN_REPLICAS
 from topologies.health.slots import ClusterSlots
+from topologies.next_steps import Advice, Remedy, advised
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.slot_keys import KeyBatch
@@ -146,13 +147,19 @@ def replication_id_of(cluster: ClusterSlots, name: str) -> str:
     return link.replication_id if link else ""
 
 
+def recover_from_files(stack: str) -> tuple[Advice, ...]:
+    """The way to keys that only the files of a failed target have."""
+    return Remedy.UP(stack, when="to start it and keep these files"), Remedy.STATUS(
+        stack, when="to learn how to get keys back from them"
+    )
+
+
 def describe_missing(flight: InFlight, stack: str) -> str:
     names = ", ".join(repr(key.name[:80].decode(errors="replace")) for key in flight.keys[:SHOWN_KEYS])
     more = f" and {len(flight.keys) - SHOWN_KEYS:,} more" if len(flight.keys) > SHOWN_KEYS else ""
-    return (
-        f"{flight.target} failed while it received the keys {names}{more}, which may exist only in its files now. "
-        f"`redis-topologies up --stack {stack}` starts it and keeps these files, and `redis-topologies status --stack {stack}` "
-        "then says how to get keys back from them"
+    return advised(
+        f"{flight.target} failed while it received the keys {names}{more}, which may exist only in its files now",
+        *recover_from_files(stack),
     )
 
 

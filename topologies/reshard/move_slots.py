@@ -14,6 +14,7 @@ from topologies.health.observation import look
 from topologies.health.parameters import REQUEST_LIMITS
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.next_steps import Remedy, advised, joined
 from topologies.plural import plural
 from topologies.progress import Report
 from topologies.reshard import atomic_migration, large_keys
@@ -216,7 +217,7 @@ class _Run:
 
     def _require_writable(self, moves: Sequence[Move]) -> None:
         if refusals := refusing_targets(self.fleet, moves, self._access.inventory.stack):
-            raise Unreachable("; ".join(refusals))
+            raise Unreachable(joined("; ", refusals))
 
     def _settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
@@ -431,9 +432,10 @@ def _without(moves: Sequence[Move], slots: Collection[int]) -> tuple[Move, ...]:
 def _after_stop(run: _Run, stack: str) -> Iterator[str]:
     """What the user of a move that has stopped must know."""
     yield from (describe_missing(flight, stack) for flight in run.in_flight)
-    yield (
-        f"The move has stopped. When the cause is fixed, `redis-topologies reshard resume --stack {stack}` continues it; "
-        f"`redis-topologies reshard abort --stack {stack}` leaves the other slots where they are"
+    yield advised(
+        "The move has stopped",
+        Remedy.RESUME_RESHARD(stack, when="when the cause is fixed"),
+        Remedy.ABORT_RESHARD(stack, when="to leave the other slots where they are"),
     )
 
 
@@ -446,7 +448,7 @@ def _running(access: Access, limits: Limits | None, report: Report, watch: Watch
             yield run
         except (CheckFailed, Unreachable) as error:
             if run.has_lock and not run.is_finished:
-                error.args = ("\n".join((str(error), *_after_stop(run, access.inventory.stack))),)
+                error.add("\n", joined("\n", _after_stop(run, access.inventory.stack)))
             raise
         finally:
             if run.has_lock:

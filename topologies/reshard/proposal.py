@@ -9,6 +9,7 @@ from topologies.health.observation import look
 from topologies.health.problem_types import shorten
 from topologies.health.shards import live_shards
 from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.next_steps import Remedy, advised
 from topologies.reshard import large_keys
 from topologies.reshard.cost import Headroom, estimated_seconds, memory_problems
 from topologies.reshard.journal import Journal
@@ -81,8 +82,10 @@ def weights_for(cluster: ClusterSlots, declared: Mapping[str, float]) -> dict[st
         elif weight:
             number, stack = cluster.shard_of[name].number, cluster.inventory.stack
             raise InvalidInput(
-                f"{name} gets no slots, because it is a second primary in shard {number}; "
-                f"`redis-topologies status --stack {stack}` says what makes it a replica again"
+                advised(
+                    f"{name} gets no slots, because it is a second primary in shard {number}",
+                    Remedy.STATUS(stack, when="to see what makes it a replica again"),
+                )
             )
     return weights
 
@@ -158,13 +161,12 @@ def _refuse_unfinished(journal: Journal, cluster: ClusterSlots) -> None:
     stack = cluster.inventory.stack
     if entry is not None:
         raise Unfinished(
-            f"a move of slots in stack {stack}, started at {entry.since} by {entry.by}, has not ended. Run "
-            f"`redis-topologies reshard resume --stack {stack}` to continue it, or "
-            f"`redis-topologies reshard abort --stack {stack}` to leave slots where they are"
+            f"a move of slots in stack {stack}, started at {entry.since} by {entry.by}, has not ended",
+            Remedy.RESUME_RESHARD(stack, when="to continue it"),
+            Remedy.ABORT_RESHARD(stack, when="to leave slots where they are"),
         )
     if cluster.open_marks:
         slots = shorten(slot for _, slot in cluster.open_marks)
         raise Unfinished(
-            f"slots {slots} of stack {stack} are marked as moving. If nobody moves them now, "
-            f"`redis-topologies reshard resume --stack {stack}` finishes these moves"
+            f"slots {slots} of stack {stack} are marked as moving", Remedy.RESUME_RESHARD(stack, when="if nobody moves them now")
         )

@@ -5,6 +5,7 @@ This only spares a move that would stop at once. Keys are safe without it, becau
 
 from collections.abc import Iterable
 
+from topologies.next_steps import Remedy, advised
 from topologies.reshard.slot_plan import Move
 from topologies.servers.node_connections import Fleet, Refused
 
@@ -16,11 +17,11 @@ def refusing_targets(fleet: Fleet, moves: Iterable[Move], stack: str) -> tuple[s
     """One sentence for each target that refuses writes, with the way out. Raises Unreachable."""
     answers = {name: fleet.links[name].ask_all([("EVAL", WRITE_NOTHING, 0)])[0] for name in sorted({m.target for m in moves})}
     return tuple(
-        f"{name} refuses writes ({str(answer).rstrip('.')}); "
-        + (
-            f"`redis-topologies up --stack {stack}` brings its replicas back"
+        advised(
+            f"{name} refuses writes ({str(answer).rstrip('.')})",
+            Remedy.UP(stack, when="to bring its replicas back")
             if str(answer).startswith("NOREPLICAS")
-            else f"`redis-topologies status --stack {stack}` says why"
+            else Remedy.STATUS(stack, when="to see why"),
         )
         for name, answer in answers.items()
         if isinstance(answer, Refused)

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from topologies.errors import CheckFailed, UsageError
 from topologies.hosts.update_stack import update_stack
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.rotation.progress import deadlines, expired_passwords
 from topologies.security.ca_folder import CA_KEY, ca_folder
@@ -60,8 +61,8 @@ def _end_of_grace(user: str, inventory: Inventory, grace_seconds: float) -> Rota
     login = inventory.logins.get(user, Login())
     if not login.also_valid:
         raise UsageError(
-            f"the password of {user} is your own, and comes from {inventory.declared.passwords[user]}; change it there, then run "
-            f"`redis-topologies up --stack {inventory.stack}`"
+            f"the password of {user} is your own, and comes from {inventory.declared.passwords[user]}",
+            Remedy.UP(inventory.stack, first="change it there"),
         )
     wanted = datetime.now(UTC) + timedelta(seconds=grace_seconds)
     return Rotation(generation=login.generation, phase="use", ends=min(wanted, max(login.expires.values(), default=wanted)))
@@ -74,8 +75,7 @@ def revoke_expired(stack: Stack, report: Report) -> bool:
     update_stack(stack)
     if left := expired_passwords(stack.access().inventory, now):
         raise CheckFailed(
-            f"`pulumi up` of stack {stack} succeeded, but did not revoke the old password of {', '.join(left)}; run "
-            f"`redis-topologies up --stack {stack}`"
+            f"`pulumi up` of stack {stack} succeeded, but did not revoke the old password of {', '.join(left)}", Remedy.UP(stack)
         )
     report(f"revoked the old password of {', '.join(users)}")
     return True
@@ -179,8 +179,8 @@ def _carry_out(stack: Stack, rotations: Rotations) -> None:
     if behind := [user for user, one in rotations.passwords.items() if user in logins and _is_behind(logins[user], one)]:
         raise CheckFailed(
             f"`pulumi up` of stack {stack} succeeded, but did not change the passwords of {', '.join(behind)} as the rotation "
-            "asks. Check that it runs this stack's program, "
-            f"then continue with `redis-topologies rotate --stack {stack} --if-due`"
+            "asks",
+            Remedy.ROTATE(stack, "--if-due", first="check that it runs this stack's program"),
         )
 
 

@@ -12,6 +12,7 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from topologies.errors import InvalidInput
+from topologies.next_steps import Remedy, advised
 
 ROTATION_PREFIX = "rotation-of-"
 Phase = Literal["accept", "use", "done"]
@@ -114,8 +115,10 @@ def parse(text: str | None, stack: str) -> Rotations:
     except ValidationError as error:
         reason = error.errors()[0]["msg"]
         raise InvalidInput(
-            f"the setting {config_key(stack)} is damaged ({reason}); remove it with "
-            f"`redis-topologies pulumi config rm {config_key(stack)} --stack {stack}`: everything that is valid now stays valid"
+            advised(
+                f"the setting {config_key(stack)} is damaged ({reason}). Without it, everything that is valid now stays valid",
+                Remedy.PULUMI(stack, "config", "rm", config_key(stack)),
+            )
         ) from None
 
 

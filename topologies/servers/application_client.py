@@ -11,6 +11,7 @@ from redis.exceptions import RedisClusterException
 from redis.sentinel import Sentinel
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.next_steps import Remedy
 from topologies.servers.cluster_client import MappedCluster
 from topologies.servers.connect import client_options
 from topologies.servers.node_connections import Fleet, endpoint, node_client
@@ -85,8 +86,6 @@ def primary_name(access: Access, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> str:
         raise Unreachable(f"no node of stack {inventory.stack} answers: {failures[0]}")
     if primaries:
         raise CheckFailed(
-            f"stack {inventory.stack} has {len(primaries)} primaries: {', '.join(primaries)}; see redis-topologies status"
+            f"stack {inventory.stack} has {len(primaries)} primaries: {', '.join(primaries)}", Remedy.STATUS(inventory.stack)
         )
-    raise CheckFailed(
-        f"stack {inventory.stack} has no primary that answers; see `redis-topologies status --stack {inventory.stack}`"
-    )
+    raise CheckFailed(f"stack {inventory.stack} has no primary that answers", Remedy.STATUS(inventory.stack))

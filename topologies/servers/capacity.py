@@ -4,6 +4,7 @@ import math
 from dataclasses import dataclass
 
 from topologies.byte_sizes import MIB
+from topologies.next_steps import Advice, Remedy
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import info_fields, module_names, pairs, text
 from topologies.stack.inventory import Inventory
@@ -12,9 +13,9 @@ TOLERANCE = 1.05
 """The same data takes a little more or less memory after it was loaded again, and a server that was full has to fit again."""
 
 
-def more_memory(stack: str, needed_bytes: float) -> str:
+def more_memory(stack: str, needed_bytes: float) -> Advice:
     """The command that gives each node twice the memory that it needs now."""
-    return f"redis-topologies up --stack {stack} --set memory.maxmemory={math.ceil(2 * needed_bytes / MIB)}mb"
+    return Remedy.UP(stack, "--set", f"memory.maxmemory={math.ceil(2 * needed_bytes / MIB)}mb", when="to make room")
 
 
 @dataclass(frozen=True)

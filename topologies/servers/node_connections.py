@@ -16,6 +16,7 @@ import redis
 from redis.exceptions import AskError, MovedError
 
 from topologies.errors import NotOurs, ToolkitError, Unreachable
+from topologies.next_steps import Remedy, advised
 from topologies.servers.connect import new_connection, open_client
 from topologies.servers.replies import Reply, pairs
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
@@ -86,6 +87,10 @@ def identity(stack: str, node: str) -> str:
     return f"{IDENTITY_PREFIX}{stack}/{node}"
 
 
+FREE_PORT = "stop what listens there, or give the stack another network.port_base"
+"""What a person must do about a server that is not of the stack."""
+
+
 def identity_problem(stack: str, node: NodeEntry, title: str) -> str | None:
     """Return an error message if this process title does not belong to `node` of `stack`, and otherwise None."""
     if identity(stack, node.name) in title.split():
@@ -93,9 +98,9 @@ def identity_problem(stack: str, node: NodeEntry, title: str) -> str | None:
     found = next((word for word in title.split() if word.startswith(IDENTITY_PREFIX)), None)
     reason = f"it calls itself {found.removeprefix(IDENTITY_PREFIX)}" if found else "it is not marked as a node of this toolkit"
     host, port = endpoint(node)
-    return (
-        f"the server at {host}:{port} is not {node.name} of stack {stack}: {reason}; nothing was written to it. "
-        f"Stop what listens there, or give the stack another network.port_base, then run `redis-topologies up --stack {stack}`"
+    return advised(
+        f"the server at {host}:{port} is not {node.name} of stack {stack}: {reason}; nothing was written to it",
+        Remedy.UP(stack, first=FREE_PORT),
     )
 
 
@@ -214,8 +219,9 @@ class Link:
             return NotOurs(f"{where} is no Redis server: {error}; stop what listens there")
         if isinstance(error, redis.AuthenticationError | redis.ResponseError) and "max number of clients" not in str(error):
             return LoginRefused(
-                f"{where} refuses user {self._user} with this stack's password ({error}): another server answers there, "
-                f"or its users were changed; compare with `docker ps`, then run `redis-topologies up --stack {self._stack}`"
+                f"{where} refuses user {self._user} with this stack's password ({error}): another server answers there, or its "
+                "users were changed",
+                Remedy.UP(self._stack, first="compare with `docker ps`"),
             )
         return _connection_problem(where, self.node.container, str(error))
 

@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from topologies.errors import InvalidInput
+from topologies.next_steps import Remedy, advised
 from topologies.spec.checks import check
 from topologies.spec.error_messages import explain, field_path
 from topologies.spec.field_paths import listed, near
@@ -139,9 +140,9 @@ def read_text(path: Path) -> str:
     try:
         content = path.read_bytes()
     except FileNotFoundError:
-        raise InvalidInput(f"there is no file {path}; {_others(path)}") from None
+        raise InvalidInput(advised(f"there is no file {path}; ", _others(path))) from None
     except IsADirectoryError:
-        raise InvalidInput(f"{path} is a folder, not a spec; {_others(path / 'spec.yaml')}") from None
+        raise InvalidInput(advised(f"{path} is a folder, not a spec; ", _others(path / "spec.yaml"))) from None
     except OSError as error:
         raise InvalidInput(f"{path} cannot be read: {error.strerror}; check its permissions") from None
     return decode(content, str(path))
@@ -164,6 +165,6 @@ def _others(path: Path) -> str:
         return f"the folder {folder} does not exist either; name an existing YAML file"
     names = sorted(other.name for other in (*folder.glob("*.yaml"), *folder.glob("*.yml")))
     if not names:
-        return f"{folder} has no YAML file; name an existing one, or write one with `redis-topologies init shop`"
+        return advised(f"{folder} has no YAML file; name an existing one", Remedy.INIT(None, "shop", when="to write one"))
     meant = near(path.name, names)
     return f"did you mean {folder / meant}?" if meant else f"in {folder} are {listed(names)}"

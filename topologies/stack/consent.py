@@ -10,8 +10,3 @@ ALL_STACKS = "*"
 def has_consent(stack: str, variables: Mapping[str, str] = os.environ) -> bool:
     """Whether this update may lose data of the stack. The command passes the variables that it gives to Pulumi."""
     return variables.get(VARIABLE) in (stack, ALL_STACKS)
-
-
-def consent_command(stack: str) -> str:
-    """The command that a refusal advises, in backticks."""
-    return f"`redis-topologies up --stack {stack} --accept-loss`"

@@ -12,6 +12,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
+from topologies.next_steps import Remedy, advised
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack import kept
 from topologies.stack.stack_config import GENERATED, PROJECT, SPEC_KEY, StackConfig
@@ -53,10 +54,10 @@ def refusal(config: StackConfig, local: Settings, deployed: Deployed | None) -> 
     changes = missed_changes(base_of(config, deployed), local, deployed.values) if deployed else {}
     if not changes:
         return None
-    return (
+    return advised(
         f"stack {config.stack} was deployed with settings that {GENERATED}/{config.file.name} lacks "
-        f"({'; '.join(describe(changes))}), and this update would undo them; "
-        f"`redis-topologies up --stack {config.stack}` takes them over"
+        f"({'; '.join(describe(changes))}), and this update would undo them",
+        Remedy.UP(config.stack, when="to take them over"),
     )
 
 
@@ -120,6 +121,6 @@ def _values(config: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
 
 def _apply(home: PulumiStack, stack: str, changes: Changes) -> None:
     if secrets := [name for name, value in changes.items() if value == SECRET]:
-        commands = "; ".join(f"redis-topologies pulumi config set --secret {name} --stack {stack}" for name in secrets)
-        raise InvalidInput(f"stack {stack} was deployed with encrypted settings that this clone lacks; set them: {commands}")
+        commands = (Remedy.PULUMI(stack, "config", "set", "--secret", name) for name in secrets)
+        raise InvalidInput(advised(f"stack {stack} was deployed with encrypted settings that this clone lacks", *commands))
     home.configure({f"{PROJECT}:{name}": value for name, value in changes.items()})

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError, field_validator
 
 from topologies.errors import InvalidInput, Unreachable, UsageError
+from topologies.next_steps import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.endpoint_entry import EndpointEntry
 
@@ -294,12 +295,14 @@ class Access(_Frozen):
 def parse_access(outputs: dict[str, Any], stack: str) -> Access:
     """Read the outputs of a stack; raises InvalidInput when they are not an inventory that this release understands."""
     if "inventory" not in outputs or "credentials" not in outputs:
-        raise Unreachable(f"stack {stack} has no inventory output: it is not up; run `redis-topologies up --stack {stack}`")
+        raise Unreachable(f"stack {stack} has no inventory output: it is not up", Remedy.UP(stack))
     version = outputs["inventory"].get("schema_version")
     if version != SCHEMA_VERSION:
         raise InvalidInput(
-            f"the inventory of stack {stack} has schema version {version}, this release reads {SCHEMA_VERSION}; "
-            f"run `redis-topologies up --stack {stack}` with this release first"
+            advised(
+                f"the inventory of stack {stack} has schema version {version}, this release reads {SCHEMA_VERSION}",
+                Remedy.UP(stack, when="with this release"),
+            )
         )
     try:
         inventory = Inventory.model_validate(outputs["inventory"])

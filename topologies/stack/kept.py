@@ -18,6 +18,7 @@ import yaml
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
+from topologies.next_steps import Advice, Remedy, advised
 from topologies.pulumi_cli.failures import NoStack
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.pulumi_cli.stack_tags import read_texts, tag_name, write_text
@@ -122,9 +123,9 @@ def decrypt(home: PulumiStack, record: Kept) -> dict[str, Any]:
     return {"logins": record.logins, **{name: json.loads(shown[f"{PROJECT}:{name}"]["value"]) for name in record.secrets}}
 
 
-def removal_command(stack: str) -> str:
+def removal(stack: str, pulumi_stack: str | None, when: str = "to go on with new passwords") -> Advice:
     """The Pulumi command that deletes a record."""
-    return f"redis-topologies pulumi stack tag rm {tag_name(_key(stack))}"
+    return Remedy.PULUMI(pulumi_stack, "stack", "tag", "rm", tag_name(_key(stack)), when=when)
 
 
 def _key(stack: str) -> str:
@@ -146,6 +147,8 @@ def _unpacked(key: str, text: str) -> Kept:
         return Kept.model_validate_json(zlib.decompress(base64.b64decode(text)))
     except (ValueError, zlib.error):
         raise InvalidInput(
-            f"the tag {tag_name(key)} of this Pulumi stack is damaged; it had the passwords of kept data. To go on with new "
-            f"passwords, remove it: redis-topologies pulumi stack tag rm {tag_name(key)}"
+            advised(
+                f"the tag {tag_name(key)} of this Pulumi stack is damaged; it had the passwords of kept data",
+                Remedy.PULUMI(None, "stack", "tag", "rm", tag_name(key), when="to go on with new passwords"),
+            )
         ) from None

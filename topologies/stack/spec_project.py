@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
+from topologies.next_steps import Blank, Remedy, advised
 from topologies.paths import state_folder
 from topologies.pulumi_cli import passphrase
 from topologies.pulumi_cli.backend import local_backend
@@ -124,14 +125,14 @@ class SpecProject(Project):
             return here[0]
         if stacks:
             raise UsageError(f"--stack is missing; there are these stacks: {', '.join(map(str, stacks))}")
-        raise NoStackYet(f"--stack is missing, and there is no stack yet; {self.how_to_begin()}")
+        raise NoStackYet("--stack is missing, and there is no stack yet; ", self.how_to_begin())
 
     def how_to_begin(self, name: str = "shop") -> str:
         """Advice for a user who has named no existing stack."""
         specs = () if self.is_built_in else (path.stem for path in self.spec_folder.glob("*.yaml"))
         known = ", ".join(sorted({*configured_stacks(self.root), *specs}))
-        new = f"write a spec with `redis-topologies init {name}`, then run `redis-topologies up {name}.yaml`"
-        return f"use one of: {known}; or {new}" if known else new
+        new = (Remedy.INIT(None, name, when="to write a spec"), Remedy.UP(None, f"{name}.yaml", when="after that"))
+        return advised(f"use one of: {known}" if known else "", *new)
 
 
 class SpecStack(Stack):
@@ -165,7 +166,7 @@ class SpecStack(Stack):
 
     def require_declared(self) -> None:
         if not self.is_declared:
-            raise InvalidInput(f"there is no stack {self}; {self.project.how_to_begin(self.name)}")
+            raise InvalidInput(advised(f"there is no stack {self}; ", self.project.how_to_begin(self.name)))
 
     def outputs(self) -> Mapping[str, Any]:
         try:
@@ -175,8 +176,8 @@ class SpecStack(Stack):
             raise self.missing() from None
 
     def missing(self) -> NoStack:
-        remedy = f"run `redis-topologies up --stack {self}`" if self.is_declared else self.project.how_to_begin(self.name)
-        return NoStack(f"there is no stack {self} in {self.home.workspace.backend_name}; {remedy}")
+        remedy = Remedy.UP(self) if self.is_declared else self.project.how_to_begin(self.name)
+        return NoStack(f"there is no stack {self} in {self.home.workspace.backend_name}; ", remedy)
 
     def settings(self, changes: Changes | None = None) -> dict[str, str]:
         """Its configuration, or the template of one, after `changes`."""
@@ -195,8 +196,10 @@ class SpecStack(Stack):
         file = self.spec_file(settings)
         if not file.exists() and SPEC_KEY in settings and settings[SPEC_KEY] == self.config.settings().get(SPEC_KEY):
             raise InvalidInput(
-                f"there is no file {file}, the spec of stack {self}; if it has moved, run "
-                f"`redis-topologies up FILE --stack {self}` with its new path"
+                advised(
+                    f"there is no file {file}, the spec of stack {self}",
+                    Remedy.UP(self, Blank("FILE"), when="if it has moved to FILE"),
+                )
             )
         if not self.project.is_built_in:
             return load_spec(file, _overrides(settings), self.project.root)

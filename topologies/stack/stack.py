@@ -12,6 +12,7 @@ from typing import Any
 from pydantic import ConfigDict, Field
 
 from topologies.errors import Unreachable, UsageError
+from topologies.next_steps import Remedy
 from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.security.rotation_phases import Rotations, config_key, parse
 from topologies.spec.fields.stack import Spec
@@ -128,7 +129,7 @@ class Stack(ABC):
     def connection(self) -> dict[str, Any]:
         """The output `connection`, which has everything that an application needs."""
         if "connection" not in (found := self.outputs()):
-            raise Unreachable(f"the outputs of stack {self} have no `connection`; run `redis-topologies up --stack {self}`")
+            raise Unreachable(f"the outputs of stack {self} have no `connection`", Remedy.UP(self))
         return dict(found["connection"])
 
     def rotations(self) -> Rotations:
@@ -160,7 +161,7 @@ def origin_of(access: Access) -> Stack:
     """The stack that an access was read from. Raises UsageError for a throwaway stack."""
     if isinstance(access, DeployedAccess):
         return access.origin
-    raise UsageError(f"this needs Pulumi, and stack {access.inventory.stack} has none; use a stack from `redis-topologies up`")
+    raise UsageError(f"this needs Pulumi, and stack {access.inventory.stack} has none; use a stack that `up` has made")
 
 
 def locks_of(stack: Access | str) -> Locks:

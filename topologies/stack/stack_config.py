@@ -15,6 +15,7 @@ from typing import Any
 import yaml
 
 from topologies.errors import InvalidInput
+from topologies.next_steps import Remedy, advised
 from topologies.spec.stack_name import STACK_NAME
 
 PROJECT = "redis-topologies"
@@ -143,10 +144,10 @@ def _values_in(target: Path) -> dict[str, Any]:
         data: Any = yaml.load(target.read_text(encoding="utf-8"), Loader=yaml.BaseLoader)  # noqa: S506 - it makes nothing but text
     except (OSError, UnicodeDecodeError, yaml.YAMLError) as error:
         reason = " ".join(str(error).split())
-        raise InvalidInput(f"{target} cannot be read: {reason}; delete it, and `redis-topologies up` makes a new one") from None
+        raise InvalidInput(advised(f"{target} cannot be read: {reason}", Remedy.UP(first="delete it"))) from None
     config = (data or {}).get("config") or {} if isinstance(data or {}, Mapping) else None
     if not isinstance(config, Mapping):
-        raise InvalidInput(f"{target} is not a stack's configuration; delete it, and `redis-topologies up` makes a new one")
+        raise InvalidInput(advised(f"{target} is not a stack's configuration", Remedy.UP(first="delete it")))
     prefix = f"{PROJECT}:"
     return {key.removeprefix(prefix): value for key, value in config.items() if key.startswith(prefix)}
 

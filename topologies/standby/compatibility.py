@@ -5,6 +5,7 @@ from pathlib import PurePosixPath
 
 from topologies.byte_sizes import MIB, write_bytes
 from topologies.errors import InvalidInput
+from topologies.next_steps import Remedy, advised
 from topologies.plan.memory import SERVER, container_limit
 from topologies.servers.replies import ServerInfo
 from topologies.spec.checks.standby import site_findings
@@ -38,8 +39,8 @@ def _data_shortfalls(stack: str, spec: Spec, writer: Release, maxmemory: int, da
         yield f"its engine is {reader}, which cannot read the data of {writer}; use that engine"
     if spec.memory.maxmemory < maxmemory:
         size = write_bytes(maxmemory)
-        command = f"redis-topologies up --stack {stack} --set memory.maxmemory={size}"
-        yield f"it has less memory; set memory.maxmemory to {size} in its spec, or run `{command}`"
+        larger = Remedy.UP(stack, "--set", f"memory.maxmemory={size}", when="to set it without an edit")
+        yield advised(f"it has less memory; set memory.maxmemory to {size} in its spec", larger)
     if _databases(spec) < databases:
         yield f"it has fewer databases; set parameters.databases to {databases}"
 

@@ -8,11 +8,12 @@ from topologies.health.observation import Observation, observe
 from topologies.health.problem_types import UP, PlainProblem, Problem, with_remedy
 from topologies.health.standby_problems import REMEDY, STANDBY_LINK, link_problems, link_summary
 from topologies.health.verdict import StackVerdict
+from topologies.next_steps import Remedy, advised
 from topologies.stack.inventory import Access
 from topologies.standby.record import REFUSALS, Record
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites, forced
+from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites
 
 BOTH_SITES = "both_sites_writable"
 """A kind of problem; part of the `--json` output."""
@@ -32,7 +33,7 @@ def with_other_site(judged: StackVerdict, access: Access, observation: Observati
             return judged
         there = observe(other.access)
         if has_primary and (both := compare_sites(observation.stack, records, other, there)):
-            return _with_two_primaries(judged, both.text, both.remedy)
+            return _with_two_primaries(judged, both.text, advised(*both.advice))
     except ToolkitError as error:
         return replace(judged, warnings=(*judged.warnings, f"whether another site follows is unknown: {error}"))
     return _with_standby(judged, there)
@@ -62,7 +63,10 @@ def missing_primary(standby: Observation, there: Observation, promoted: str | No
         remedy = f"redis-topologies promote --stack {promoted}"
     else:
         text = f"the other site {there.stack} has no primary that answers"
-        remedy = f"{UP.format(stack=there.stack)}; if that site or its data is lost: {forced(standby.stack)}"
+        remedy = (
+            f"{UP.format(stack=there.stack)}; if that site or its data is lost: "
+            f"{Remedy.PROMOTE_WITH_LOSS(standby.stack).command()}"
+        )
     return PlainProblem(STANDBY_LINK, tuple(answering(standby)), text, remedy=remedy)
 
 
@@ -79,7 +83,10 @@ def copy_elsewhere(loss: Problem, there: Observation) -> Problem:
     if any(node.is_primary for node in there.nodes):
         found, remedy = "takes the writes", UP
     elif any(node.keys for node in there.nodes):
-        found, remedy = "has a copy", f"to go on with that copy and give up any later writes: {forced(there.stack)}"
+        found, remedy = (
+            "has a copy",
+            f"to go on with that copy and give up any later writes: {Remedy.PROMOTE_WITH_LOSS(there.stack).command()}",
+        )
     else:
         found, remedy = "may have a copy, but does not answer", UP.format(stack=there.stack)
     text = f"the volumes of {', '.join(loss.nodes)} are gone or empty; the other site {there.stack} {found}"

@@ -11,6 +11,7 @@ from pathlib import Path
 import redis
 
 from topologies.errors import InvalidInput, Unreachable
+from topologies.next_steps import Remedy
 from topologies.servers.connect import new_connection
 from topologies.servers.node_connections import endpoint
 from topologies.servers.replies import ServerInfo, info_fields, server_info
@@ -79,8 +80,8 @@ class Source:
             return found
         if any(node.replication.is_standby for node in nodes.values()):
             raise Unreachable(
-                f"the source {self.name} is a standby itself. To go on with its data and give up the writes that it lacks, run "
-                f"`redis-topologies promote --stack {self.name} --accept-loss`"
+                f"the source {self.name} is a standby itself",
+                Remedy.PROMOTE_WITH_LOSS(self.name, when="to go on with its data", gives_up="the writes that it lacks"),
             )
         reason = next(map(str, silent.values()), "all its addresses lead to replicas")
         raise Unreachable(f"the source {self.name} has no primary that answers: {reason}")

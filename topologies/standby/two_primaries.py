@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from topologies.health.observation import Observation
+from topologies.next_steps import Advice, Remedy
 from topologies.standby.record import Record
 from topologies.standby.site import Site, answering
 
@@ -53,20 +54,17 @@ class TwoPrimaries:
         return f"both sites have a primary, and {which}"
 
     @property
-    def remedy(self) -> str:
+    def advice(self) -> tuple[Advice, ...]:
         if self.latest is None:
-            return (
-                f"choose the site whose data counts, and give up the other's writes: {forced(self.stack)} or {forced(self.other)}"
+            return tuple(
+                Remedy.PROMOTE_WITH_LOSS(site, when=f"if the data of {site} counts") for site in (self.stack, self.other)
             )
         return (
-            f"`redis-topologies promote --stack {self.latest}` makes {self.outdated} a standby and keeps its data aside; "
-            f"to give up the writes of {self.latest} instead, run {forced(self.outdated or '')}"
+            Remedy.PROMOTE(self.latest, when=f"to make {self.outdated} a standby and keep its data aside"),
+            Remedy.PROMOTE_WITH_LOSS(
+                self.outdated, when=f"to go on with {self.outdated} instead", gives_up=f"the writes of {self.latest}"
+            ),
         )
-
-
-def forced(stack: str) -> str:
-    """The command of a forced promotion, for messages."""
-    return f"`redis-topologies promote --stack {stack} --accept-loss`"
 
 
 def compare_sites(stack: str, records: Mapping[str, Record], other: Site, there: Observation) -> TwoPrimaries | None:

@@ -61,7 +61,7 @@ def _remove_abandoned() -> None:
     try:
         client = docker_client(LOCAL_HOST)
     except Unreachable as error:
-        raise DockerUnavailable(f"a sandbox needs Docker, but {error}") from None
+        raise DockerUnavailable("a sandbox needs Docker, but ", error) from None
     with closing(client):
         for name in abandoned_sandboxes(client):
             try:

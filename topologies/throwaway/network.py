@@ -11,6 +11,7 @@ from docker.types import IPAMConfig, IPAMPool
 from topologies.errors import Busy
 from topologies.hosts.engine_state import read_state
 from topologies.hosts.free_addresses import ALL_PORTS, automatic_addresses, shadowing_indices, taken_indices
+from topologies.next_steps import Remedy
 from topologies.plan.addresses import Addressing, addressing
 from topologies.plan.nodes import Plan
 from topologies.spec.fields.stack import Spec
@@ -36,4 +37,7 @@ def claim_network(client: Any, spec: Spec, stack: str, plan_for: Callable[[Addre
                 raise
         else:
             return plan
-    raise Busy(f"all {INDEX_COUNT} subnets for stacks are taken on this Docker engine; `docker network ls` shows by whom")
+    raise Busy(
+        f"all {INDEX_COUNT} subnets for stacks are taken on this Docker engine",
+        Remedy.DOCKER(None, "network", "ls", when="to see by whom"),
+    )

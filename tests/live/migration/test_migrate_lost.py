@@ -44,7 +44,7 @@ def move_with_obstacles(stack: Stack, source: PlainSource) -> None:
     migrate(stack, "run", "--from", url, password="second").ok()
     with source.client() as client:
         client.setrange("large", 120_000_000, "x")
-    migrate(stack, "cut-over").failed(ExitCode.MISSED).says("raise memory.maxmemory, run `redis-topologies up`")
+    migrate(stack, "cut-over").failed(ExitCode.MISSED).says("raise memory.maxmemory, then run `redis-topologies up ")
     stack.write_spec({**SPEC, "memory": {"maxmemory": "200mb"}})
     stack.up().ok()
     migrate(stack, "cut-over").ok()

@@ -5,9 +5,9 @@ import shlex
 
 import pytest
 
+from tests.advice_reader import commands_in
 from tests.live.harness import engine, run, throw_away_stack
 from topologies.errors import ExitCode
-from topologies.next_steps import advice_in
 
 
 @pytest.mark.full
@@ -19,6 +19,6 @@ def test_the_advice_deletes_the_volume_that_is_left(tmp_path, pytestconfig):
 
         left = stack.script("down", "--data", "delete").failed(ExitCode.MISSED)
         assert stack.leftovers() == [volume]
-        (advice,) = advice_in(left.errors)
-        run(shlex.split(advice.command), os.environ).ok()
+        (advice,) = commands_in(left.errors)
+        run(shlex.split(advice), os.environ).ok()
         stack.script("down", "--data", "delete").ok().says("no data volume")

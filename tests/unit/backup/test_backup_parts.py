@@ -311,7 +311,7 @@ def test_a_failure_of_restic_becomes_a_sentence_and_a_code(code: int, words: str
 
 def test_a_prune_that_finds_no_room_is_not_told_to_prune() -> None:
     words = "unable to create lock in backend: write: no space left on device"
-    assert "or prune" in str(REPOSITORY.explain(1, words, "backup"))
+    assert "backup prune" in str(REPOSITORY.explain(1, words, "backup"))
     assert str(REPOSITORY.explain(1, words, "prune")).endswith("is full; free a few megabytes there by other means")
 
 

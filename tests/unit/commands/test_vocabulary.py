@@ -7,10 +7,10 @@ from functools import cache
 
 import pytest
 
+from tests.advice_reader import commands_in
 from toolchain.manual.commands import sections
 from topologies.commands._vocabulary import FORMER_SPELLINGS
 from topologies.commands.main import COMMANDS, load
-from topologies.next_steps import advice_in
 from topologies.paths import PACKAGE, PROJECT_FOLDER
 
 OWN_MEANINGS = {
@@ -87,8 +87,8 @@ def test_no_help_page_shows_a_former_spelling():
 
 def test_every_command_in_a_message_exists_as_it_is_spelled():
     sources = (path for path in PACKAGE.rglob("*.py") if "redis-topologies " in path.read_text())
-    advised = {(path.name, step.command) for path in sources for step in advice_in(messages_of(path))}
-    assert len(advised) > 80
+    advised = {(path.name, line) for path in sources for line in commands_in(*messages_of(path))}
+    assert len(advised) > 10
     assert {found: flaws for found in advised if found[1].startswith("redis-") and (flaws := flaws_of(found[1]))} == {}
 
 

@@ -68,7 +68,7 @@ def test_the_error_at_the_end_names_what_was_awaited_refused_and_last_seen() -> 
         "ok: 3 shards serve all 16384 slots, all 6 nodes agree",
         "  - still waiting for node-3 to copy the data",
         "  - node-3 refused X: no",
-        "`redis-topologies status --stack shop` shows each problem with the command that helps",
+        "to see what helps, run `redis-topologies status --stack shop`",
     ]
     del states["node-1-1"]
     assert isinstance(_timed_out(observed(CLUSTER, states), CLUSTER, step, [], 60), Unreachable)

@@ -27,7 +27,7 @@ def refusal(monkeypatch, wiped, was_up=True, has_backups=True):
 
 def test_only_a_new_stack_may_be_blank(monkeypatch):
     assert refusal(monkeypatch, [1, 2, 3], was_up=False) is None
-    assert "`redis-topologies restore --stack shop --rebuild` restores" in str(refusal(monkeypatch, [1, 2, 3]))
+    assert "`redis-topologies restore --stack shop --rebuild`" in str(refusal(monkeypatch, [1, 2, 3]))
     assert "`redis-topologies restore --stack shop --rebuild --shard 2`" in str(refusal(monkeypatch, [2], was_up=False))
 
 

@@ -145,7 +145,7 @@ def test_a_primary_that_came_back_takes_no_replica_from_one_that_is_silent() -> 
         step(REPLICATION, states, frozenset({"confirmed"}))
     message = str(caught.value)
     assert "node-1 came back as primary" in message and "node-3 follows node-2" in message and "nothing was changed" in message
-    assert "--to node-3 --accept-loss" in message and f"REPLICAOF {ADDRESS['node-1']} 6379" in message
+    assert "--accept-loss --to node-3" in message and f"REPLICAOF {ADDRESS['node-1']} 6379" in message
 
 
 def test_a_second_primary_without_data_follows_the_first() -> None:

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from tests.advice_reader import commands_in
 from tests.unit.cluster_views import formed, refresh
 from tests.unit.observations import blank, inventory_of, observed, replica
 from topologies.backup.docker_objects import home_volume
 from topologies.health import lost_shards as module
 from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_shards, with_lost_shards
 from topologies.health.verdict import verdict
-from topologies.next_steps import advice_in
 
 SHARD_2 = ("node-2-1", "node-2-2")
 
@@ -73,8 +73,8 @@ def test_the_only_advice_is_to_restore_or_to_give_the_data_up(monkeypatch, has_b
     monkeypatch.setattr(module, "may_have_backups", lambda _: has_backups)
     judged = with_lost_shards(verdict(cluster.observe(), cluster.inventory), cluster.observe(), cluster.inventory)
     assert judged.line.startswith("down: no copy of the data of shard 2 is left")
-    advice = advice_in(problem.remedy.format(stack="shop") for problem in judged.problems)
-    assert [step.command.removeprefix("redis-topologies ") for step in advice] == commands
+    advice = commands_in(*(problem.remedy.format(stack="shop") for problem in judged.problems))
+    assert [step.removeprefix("redis-topologies ") for step in advice] == commands
 
 
 @pytest.mark.parametrize(("closed", "option"), [(SHARD_2, " --shard 2"), (("node-1-1", *SHARD_2, "node-3-2"), "")])

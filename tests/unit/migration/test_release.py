@@ -59,7 +59,7 @@ def test_a_stack_with_the_only_complete_copy_is_not_deleted(done: list[object], 
     """An interrupted return has replaced a part of the source."""
     release.require_complete_source("shop")
     monkeypatch.setattr(release, "relay_containers", lambda *_: {1: "relay"})
-    with pytest.raises(UsageError, match=r"only stack shop has all data: .* back --stack shop`"):
+    with pytest.raises(UsageError, match=r"only stack shop has all data. .* back --stack shop`"):
         release.require_complete_source("shop")
     assert done == []
 

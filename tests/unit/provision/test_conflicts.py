@@ -201,7 +201,7 @@ def test_a_downgrade_that_cannot_read_what_running_nodes_wrote_is_refused() -> N
     found = problems(plan, engine_with(plan, containers=standing(plan), volumes=kept(plan)))
     assert len(found) == 2
     assert "would be lost: it was written by redis 8.0.2, which redis 7.0 cannot read" in found[0]
-    assert "load a backup into a new stack" in found[1]
+    assert "migrate run --stack shop-2 --from stack:shop" in found[1]
     assert problems(plan, engine_with(plan, containers=standing(plan), volumes=kept(plan, version="7.0.15"))) == ()
 
 
@@ -212,9 +212,10 @@ def test_an_upgrade_that_stopped_at_a_replica_can_go_back_when_its_copy_is_given
         for volume in kept(plan)
     )
     found = problems(plan, engine_with(plan, containers=standing(plan), volumes=volumes))
-    assert "docker rm -f redis-shop-node-1-2 && docker volume rm redis-shop-node-1-2-data" in found[1]
+    commands = ["docker rm --force redis-shop-node-1-2", "docker volume rm redis-shop-node-1-2-data"]
+    assert [step.command() for step in found[1].advice] == commands
     primary = engine_with(plan, containers=standing(plan), volumes=volumes, primaries=frozenset({"redis-shop-node-1-2"}))
-    assert "load a backup" in problems(plan, primary)[1]
+    assert "migrate run" in problems(plan, primary)[1]
 
 
 def test_data_that_may_be_in_databases_beyond_the_declared_ones_is_not_loaded() -> None:

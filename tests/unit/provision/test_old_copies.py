@@ -54,7 +54,7 @@ def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatc
     monkeypatch.setattr(module, "volumes_of", lambda *_: (node.volume,))
     monkeypatch.setattr(module, "observe", lambda _: observed(shop, {node.name: primary(node.name)}))
     with pytest.raises(
-        CheckFailed, match=f"only copy.*rm --force {node.container}`, `docker -H ssh://old volume rm {node.volume}`"
+        CheckFailed, match=f"only copy.*rm --force {node.container}`.*`docker -H ssh://old volume rm {node.volume}`"
     ):
         require_no_old_copies(stack, former, engine)
     require_no_old_copies(stack, node.docker_host, engine)

@@ -18,7 +18,7 @@ from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, NotOurs
 from topologies.health.observation import NodeState
 from topologies.hosts import node_containers
 from topologies.hosts.labelled_stacks import LabelledStack
-from topologies.next_steps import NextStep, advice_in
+from topologies.next_steps import Remedy
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import bring_up, other_owners, recovery
 from topologies.provision.lifecycle import take_down as module
@@ -157,7 +157,7 @@ def test_volumes_of_nodes_that_lack_the_labels_are_named_and_not_deleted(engine:
     for _ in range(2):
         with pytest.raises(CheckFailed) as left:
             take_down(cluster(), "delete")
-        assert advice_in(str(left.value)) == (NextStep(f"docker -H ssh://host volume rm {' '.join(unlabelled)}", True),)
+        assert left.value.advice == (Remedy.DELETE_VOLUMES("ssh://host", *unlabelled),)
     assert engine.done.count("remove volume") == 1
     assert "no data volume" not in capsys.readouterr().out
 
@@ -290,7 +290,7 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     if accepts_loss:
         assert take_down(cluster(), "keep") == ExitCode.OK
     else:
-        with pytest.raises(UsageError, match=r"5 keys to disk .* --data delete`\. Nothing was changed"):
+        with pytest.raises(UsageError, match=r"5 keys to disk .* Nothing was changed.* --data delete`"):
             take_down(cluster(), "keep")
         assert engine.done == []
         assert take_down(cluster(), "delete") == ExitCode.OK
@@ -332,7 +332,7 @@ def test_a_temporary_replica_that_is_primary_is_not_removed_with_its_data(
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(node_containers.Containers, "labelled", lambda *_: map(made, files))
-    with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* First run `redis-topologies up"):
+    with pytest.raises(UsageError, match=r"has left redis-shop-node-3 as primary, .* run `redis-topologies up"):
         take_down(cluster(), "keep")
     assert engine.done == []
 

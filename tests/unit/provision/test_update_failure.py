@@ -9,6 +9,7 @@ import pytest
 from tests.unit.projects import home
 from tests.unit.provision.test_update_progress import CONTAINER, said, urn
 from topologies.errors import ExitCode, ToolkitError
+from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.update_progress import run_update
 
 AGAIN = "`redis-topologies up --stack shop`"
@@ -42,7 +43,7 @@ def pulumi(monkeypatch, tmp_path):
 
 def failure(*options):
     with pytest.raises(ToolkitError) as raised:
-        run_update(home(), ["up", *options], print, AGAIN)
+        run_update(home(), ["up", *options], print, Remedy.UP("shop"))
     return raised.value.exit_code, str(raised.value)
 
 
@@ -83,7 +84,7 @@ def test_an_error_of_docker_is_told_once_in_docker_s_words(pulumi):
         f"creating {node}: 1 error occurred:\n\t* {reason}",
     )
     pulumi(events=[*(said("error", text, urn=node) for text in wrapped), *NOISE])
-    assert failure() == (ExitCode.UNREACHABLE, f"Docker failed on node-1: {reason}\nWhen that is solved, {AGAIN} continues")
+    assert failure() == (ExitCode.UNREACHABLE, f"Docker failed on node-1: {reason}; when that is solved, run {AGAIN}")
 
 
 @pytest.mark.parametrize(
@@ -104,5 +105,5 @@ def test_a_failure_of_pulumi_itself_has_its_exit_code(text, code, words, pulumi)
 
 def test_a_successful_update_shows_what_was_held_back(pulumi, capfd):
     pulumi(stderr="warning: a new version is available", code=0)
-    assert run_update(home(), ["up"], print, AGAIN) == ExitCode.OK
+    assert run_update(home(), ["up"], print, Remedy.UP("shop")) == ExitCode.OK
     assert capfd.readouterr().err == "warning: a new version is available\n"

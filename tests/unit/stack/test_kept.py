@@ -75,7 +75,7 @@ def test_a_damaged_record_is_refused_with_a_command_that_removes_it():
     backend = Backend(256)
     kept.keep(backend, only="cache")
     backend.tags.popitem()
-    with pytest.raises(InvalidInput, match=kept.removal_command("cache")):
+    with pytest.raises(InvalidInput, match=kept.removal("cache", None).command()):
         kept.read_record(backend, "cache")
-    del backend.tags[kept.removal_command("cache").split()[-1]]
+    del backend.tags[kept.removal("cache", None).command().split()[-1]]
     assert kept.read_record(backend, "cache") is None

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.advice_reader import commands_in
 from tests.unit.observations import blank, inventory_of, observed, primary, replica, sentinel, server, watched
 from topologies.converge.converge import decide
 from topologies.converge.standby_links import require_no_copy
@@ -12,7 +13,6 @@ from topologies.health.observation import NodeState
 from topologies.health.problem_types import PlainProblem
 from topologies.health.problems import shape_problems
 from topologies.health.verdict import verdict
-from topologies.next_steps import advice_in
 from topologies.promotion import obstacle
 from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.spec.checks import check
@@ -179,7 +179,7 @@ def test_of_two_writable_sites_only_the_one_promoted_last_may_win(own, other, ou
     both, writable = between(own, other), site(primary("node-1", keys=5))
     assert both.outdated == outdated
     assert (obstacle(writable, writable, both) is None) == (outdated == "dr")
-    assert [step.gives_up_data for step in advice_in(both.remedy)] == [outdated is None, True]
+    assert [bool(step.gives_up) for step in both.advice] == [outdated is None, True]
 
 
 def test_a_planned_promotion_waits_for_a_failover_at_the_source():
@@ -209,7 +209,7 @@ def test_a_blank_source_starts_only_if_its_standby_is_known_to_be_empty():
 )
 def test_a_site_without_volumes_is_sent_to_the_copy_at_the_other_site(there, command):
     problem = copy_elsewhere(PlainProblem("lost_data", NAMES, "no copy is left"), site(*there))
-    assert [step.command for step in advice_in(problem.remedy.format(stack="main"))] == [f"redis-topologies {command}"]
+    assert commands_in(problem.remedy.format(stack="main")) == [f"redis-topologies {command}"]
 
 
 @pytest.mark.parametrize(
@@ -218,4 +218,4 @@ def test_a_site_without_volumes_is_sent_to_the_copy_at_the_other_site(there, com
 )
 def test_a_standby_without_a_source_is_not_sent_to_its_own_up(promoted, commands):
     remedy = missing_primary(site(), replace(site(), stack="main"), promoted).remedy
-    assert [advice.command.removeprefix("redis-topologies ") for advice in advice_in(remedy)] == commands
+    assert [line.removeprefix("redis-topologies ") for line in commands_in(remedy)] == commands

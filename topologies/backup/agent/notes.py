@@ -13,6 +13,7 @@ from topologies.backup.repository.home import AGENT_STATE, ALIVE, STATUS
 from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_containers import run_script
+from topologies.next_steps import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 
@@ -50,17 +51,21 @@ def agent_problem(inventory: Inventory) -> str:
 
 def _read_notes(stack: str) -> list[dict[str, Any]]:
     """The notes of jobs, of the agent and of its archive. Raises Unreachable unless the agent has started."""
-    name, remedy = agent_container(stack), f"`redis-topologies up --stack {stack}`"
+    name = agent_container(stack)
     client = docker_client(LOCAL_HOST, ANSWER_SECONDS)
     try:
         container = client.containers.get(name)
         code, notes = run_script(container, READ_NOTES) if container.status == "running" else (1, "")
         if code != 0:
             log = container.logs(tail=1).decode(errors="replace").strip() or "its log is empty"
-            raise Unreachable(f"the backup agent of stack {stack} does not start: {log}; see `docker logs {name}`, then {remedy}")
+            raise Unreachable(
+                f"the backup agent of stack {stack} does not start: {log}",
+                Remedy.DOCKER_LOGS(None, name),
+                Remedy.UP(stack, when="when that is solved"),
+            )
         return [json.loads(line) for line in notes.splitlines() if line.startswith("{")]
     except NotFound:
-        raise Unreachable(f"the backup agent of stack {stack} does not run; {remedy} starts it") from None
+        raise Unreachable(f"the backup agent of stack {stack} does not run", Remedy.UP(stack)) from None
     except (DockerException, OSError, ValueError) as error:
         raise Unreachable(f"the backup agent of stack {stack} does not answer: {error}") from None
     finally:

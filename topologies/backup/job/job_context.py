@@ -14,6 +14,7 @@ from topologies.backup.repository.manifest import Manifest, missing_snapshots
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.suspect_backups import UNLIMITED_PERCENT, explain_suspect, trusted, with_missing_verdicts
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
+from topologies.next_steps import Remedy, advised, by_hand
 from topologies.progress import Report
 from topologies.spec.fields.backup import VOLUME, BackupSettings
 from topologies.spec.time_zones import time_zone
@@ -50,16 +51,16 @@ class JobContext:
     def access(self) -> Access:
         """The running stack; raises Unreachable when it is not up."""
         if self.setup.inventory is None:
-            raise Unreachable(f"stack {self.stack} is not up; run `redis-topologies up --stack {self.stack}`")
+            raise Unreachable(f"stack {self.stack} is not up", Remedy.UP(self.stack))
         return Access(inventory=self.setup.inventory, credentials=Credentials.of(self.setup.passwords))
 
     def require_password(self) -> None:
         """Raises Unreachable when this stack has no repository password."""
         if not self.home.password_file.exists():
             raise Unreachable(
-                f"stack {self.stack} has no backup yet: there is no repository password. "
-                "`redis-topologies backup create` makes one; "
-                "for a repository that exists, store its password first: redis-topologies backup secret password"
+                f"stack {self.stack} has no backup yet: there is no repository password",
+                Remedy.CREATE_BACKUP(self.stack),
+                Remedy.STORE_SECRET(self.stack, "password", when="to use a repository that exists"),
             )
 
     def require_repository(self) -> None:
@@ -99,8 +100,11 @@ class JobContext:
             )
         if name == LATEST and found.is_suspect and (earlier := trusted(known, found.owner)):
             raise InvalidInput(
-                f"the latest {explain_suspect(self.stack, found.id, self.suspicion(found))}. To restore the last trusted one: "
-                f"`redis-topologies restore --stack {self.stack} --backup {earlier[0].id}`"
+                advised(
+                    "the latest ",
+                    explain_suspect(self.stack, found.id, self.suspicion(found)),
+                    Remedy.RESTORE(self.stack, "--backup", earlier[0].id, when="to restore the last trusted one"),
+                )
             )
         return found
 
@@ -169,9 +173,10 @@ def require_new(known: str | None, settings: BackupSettings, stack: str) -> None
     """
     if settings.repository != VOLUME and settings.repository == known:
         raise Unreachable(
-            f"the repository at {settings.repository} is gone, and this stack has used it before; is its disk mounted, is it the "
-            f"right bucket? Bring it back, then `docker restart redis-{stack}-backup-agent`. To begin a new one, name another "
-            "folder in backup.repository. Nothing was stored"
+            f"the repository at {settings.repository} is gone, and this stack has used it before; is its disk mounted, is it "
+            "the right bucket? Nothing was stored",
+            Remedy.DOCKER(None, "restart", f"redis-{stack}-backup-agent", first="bring it back"),
+            by_hand("name another folder in backup.repository", when="to begin a new one"),
         )
 
 

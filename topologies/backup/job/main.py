@@ -313,7 +313,7 @@ def main() -> None:
                 return
             request = protocol.decode(_NEXT_REQUESTS.get(), Request)
     except ToolkitError as error:
-        _send(Failed(str(error), int(error.exit_code)))
+        _send(Failed(str(error), int(error.exit_code), tuple(step.stored() for step in error.advice)))
     except KeyboardInterrupt:
         _send(Failed("interrupted", int(ExitCode.INTERRUPTED)))
 

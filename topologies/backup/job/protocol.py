@@ -314,6 +314,7 @@ class Done(Message):
 class Failed(Message):
     message: str
     exit_code: int
+    advice: tuple[dict[str, Any], ...] = ()
 
 
 def encode(value: Request[Any] | Message) -> bytes:

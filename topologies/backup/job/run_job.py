@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 
 from pydantic import TypeAdapter
 
+from topologies import next_steps
 from topologies.backup.docker_objects import (
     FOREIGN_FILE_CAPABILITIES,
     HOME,
@@ -48,6 +49,7 @@ from topologies.hosts.container_code import bootstrap, pack
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.provide import provide_image
 from topologies.monitoring.operations import noted
+from topologies.next_steps import Advice
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
@@ -203,8 +205,8 @@ def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable
         match message:
             case Done():
                 return message
-            case Failed(text, code):
-                raise JobFailed(text, code)
+            case Failed(text, code, advice):
+                raise JobFailed(next_steps.Message.showing(text, map(Advice.restored, advice)), code)
             case Prepared():
                 _send(process, GO_ON)
     output = process.stderr.read().decode(errors="replace").strip()

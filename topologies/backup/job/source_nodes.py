@@ -9,6 +9,7 @@ from typing import Literal
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import cluster_view
+from topologies.next_steps import Remedy
 from topologies.reshard.lease import LEASE, is_valid
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import Replication, ServerInfo, Slots, info_fields, module_names, server_info, text, uncovered
@@ -93,8 +94,7 @@ def choose_sources(
         return (_standby_source(known, inventory, max_lag_seconds),)
     elif len(primaries) != 1:
         names = ", ".join(node.name for node in primaries) or "none"
-        status = f"redis-topologies status --stack {inventory.stack}"
-        raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names}); see `{status}`")
+        raise CheckFailed(f"a backup needs one primary, and there are {len(primaries)} ({names})", Remedy.STATUS(inventory.stack))
     ordered = sorted(primaries, key=lambda node: (node.shard, node.member))
     return tuple(_source(number, node, known, inventory, prefer, max_lag_seconds) for number, node in enumerate(ordered, start=1))
 
@@ -106,9 +106,7 @@ def slots_served(reports: NodeReports) -> tuple[Slots, ...]:
     """
     primaries = {name: one for name, one in reports.items() if isinstance(one, NodeReport) and one.link.role == "primary"}
     if moving := sorted(name for name, one in primaries.items() if one.has_open_slots):
-        raise CheckFailed(
-            f"slots of {', '.join(moving)} are moving; make a backup when that has ended (redis-topologies reshard)"
-        )
+        raise CheckFailed(f"slots of {', '.join(moving)} are moving; make a backup when that reshard has ended")
     return tuple(sorted(one.slots for one in primaries.values() if one.slots))
 
 
@@ -155,8 +153,8 @@ def _standby_source(known: Mapping[str, NodeReport], inventory: Inventory, max_l
         if report.link.link_up and lag is not None and lag <= max_lag_seconds:
             return replace(_source(1, inventory.node(name), known, inventory, "primary", max_lag_seconds), role="replica")
     raise CheckFailed(
-        f"no node of this standby is within {max_lag_seconds} s of the other site (backup.max_lag_seconds); "
-        f"see `redis-topologies status --stack {inventory.stack}`"
+        f"no node of this standby is within {max_lag_seconds} s of the other site (backup.max_lag_seconds)",
+        Remedy.STATUS(inventory.stack),
     )
 
 

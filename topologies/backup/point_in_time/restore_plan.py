@@ -195,8 +195,8 @@ def choose_archive(known: Mapping[str, Sequence[NodeArchive]], own: str, moment:
         return own
     if len(having) > 1:
         raise InvalidInput(
-            f"{format_second(moment)} is in the archives of several stacks with this name; choose one by its owner: "
-            f"redis-topologies archive restore --owner {' or '.join(owner or repr('') for owner in having)}"
+            f"{format_second(moment)} is in the archives of several stacks with this name; choose one by its owner, with "
+            f"--owner {' or '.join(owner or repr('') for owner in having)}"
         )
     return next(iter(having or known), "")
 

@@ -6,6 +6,7 @@ from datetime import datetime
 
 from topologies.backup.repository.restic import RepositoryEntry
 from topologies.errors import CheckFailed, InvalidInput
+from topologies.next_steps import Remedy, advised
 
 LATEST = "latest"
 MANIFEST_FILE = "manifest.json"
@@ -108,7 +109,7 @@ def find(known: Iterable[BackupEntry], name: str) -> BackupEntry:
     listed = ", ".join(entry.id for entry in good[-5:]) or "none yet"
     if name == LATEST:
         if not good:
-            raise InvalidInput("there is no complete backup; make one with redis-topologies backup create")
+            raise InvalidInput(advised("there is no complete backup", Remedy.CREATE_BACKUP()))
         return good[-1]
     matching = [entry for entry in every if entry.id.startswith(name)]
     if len(matching) != 1:

@@ -10,6 +10,7 @@ from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from topologies.backup.repository.restic import REACH_SECONDS, Repository
 from topologies.errors import Unreachable
+from topologies.next_steps import Blank, Remedy
 from topologies.spec.fields.backup import ARCHIVE_FOLDER, REST, beside
 
 MOST_FOLDERS = 2
@@ -40,8 +41,8 @@ def find_archive(location: str, open_repository: Callable[[str], Repository]) ->
         return inside
     if status != HTTPStatus.NOT_FOUND:
         raise Unreachable(
-            f"the repository at {inside.location} answers {status}; are RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD stored "
-            "(redis-topologies backup secret)?"
+            f"the repository at {inside.location} answers {status}",
+            Remedy.STORE_SECRET(None, Blank("NAME"), when="to store RESTIC_REST_USERNAME and RESTIC_REST_PASSWORD"),
         )
     sibling = open_repository(f"{location.rstrip('/')}-{ARCHIVE_FOLDER}/")
     is_too_deep = _status(inside, "") == HTTPStatus.NOT_FOUND  # where a repository can be, rest-server answers 405

@@ -19,6 +19,7 @@ from typing import Any, Self
 
 from topologies.backup.job.resource_limits import is_left_to_servers
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
+from topologies.next_steps import Remedy, advised
 from topologies.spec.fields.backup import SFTP
 
 NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 10, 11, 12
@@ -119,8 +120,8 @@ class Repository:
         if self.is_laid_out() and place.stat().st_dev == home.stat().st_dev and is_left_to_servers(place):
             raise Unreachable(
                 "the repository is on the disk of the servers, which is nearly full, and they need the rest: without it they "
-                "refuse all writes. Free some room, for example with redis-topologies backup prune, "
-                "or use another backup.repository"
+                "refuse all writes. Free some room, or use another backup.repository",
+                Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"),
             )
 
     def init(self) -> None:
@@ -243,14 +244,12 @@ class Repository:
         """The error to raise for a failure of restic."""
         errors = "; ".join(_errors_in(output)) or f"code {code}"
         if code == NO_REPOSITORY:
-            return NoRepository(
-                f"there is no backup repository at {self.location} yet; `redis-topologies backup create` makes it"
-            )
+            return NoRepository(f"there is no backup repository at {self.location} yet", Remedy.CREATE_BACKUP())
         if code == WRONG_PASSWORD:
             return Unreachable(
-                f"the repository at {self.location} has another password than this stack; store the right one: "
-                "`redis-topologies backup secret password` (its value on stdin). Former passwords of the stack are kept, see "
-                "docs/guide/backup.md"
+                f"the repository at {self.location} has another password than this stack. Former passwords of the stack are "
+                "kept, see docs/guide/backup.md",
+                Remedy.STORE_SECRET(None, "password", when="with the right one on stdin"),
             )
         if code == LOCKED:
             return Busy(
@@ -258,12 +257,9 @@ class Repository:
                 "(an abandoned lock is removed when it is 30 minutes old)"
             )
         if "no space left" in errors.lower():
-            cure = (
-                "a few megabytes there by other means"
-                if doing in ("forget", "prune")
-                else "some room, or prune: redis-topologies backup prune"
-            )
-            return Unreachable(f"the repository at {self.location} is full; free {cure}")
+            prune = advised("some room", Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"))
+            cure = "a few megabytes there by other means" if doing in ("forget", "prune") else prune
+            return Unreachable(f"the repository at {self.location} is full; free ", cure)
         is_away = any(mark in errors.lower() for mark in AWAY)
         if doing in ("check", "dump") and not is_away and any(mark in errors for mark in DAMAGE):
             return CheckFailed(f"the repository at {self.location} is damaged: {errors}")

@@ -10,6 +10,7 @@ from dataclasses import replace
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.byte_sizes import MIB, format_bytes
+from topologies.next_steps import Remedy, advised
 from topologies.plural import plural
 
 MIN_LOST_KEYS, MIN_LOST_BYTES = 10, MIB
@@ -55,7 +56,8 @@ def with_missing_verdicts(known: Sequence[BackupEntry], is_empty: Callable[[Back
 
 
 def explain_suspect(stack: str, backup: str, suspicion: str) -> str:
-    return (
+    return advised(
         f"backup {backup} is suspect: {suspicion}. If data was lost, restore an earlier backup by its name, then create a new "
-        f"one; if not, run `redis-topologies backup accept {backup} --stack {stack}`"
+        "one",
+        Remedy.ACCEPT_BACKUP(stack, backup, when="if not"),
     )

@@ -43,6 +43,7 @@ from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import DATA, Containers
 from topologies.hosts.stack_engines import StackEngines
 from topologies.monitoring.operations import noted
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.reshard.journal import discard_restored
 from topologies.servers.capacity import Capacity, read_capacity
@@ -266,9 +267,16 @@ def _choose_files(
         files = assign_shard_file(manifest, primaries)
     except FilesDoNotFit as error:
         raise CheckFailed(
-            f"a single shard cannot be restored, because {error}. Nothing was replaced. To give up what the other shards have "
-            f"received since that backup, restore them all: `redis-topologies restore --stack {inventory.stack} --backup "
-            f"{manifest.id} --accept-loss`"
+            "a single shard cannot be restored, because ",
+            error,
+            ". Nothing was replaced",
+            Remedy.RESTORE_WITH_LOSS(
+                inventory.stack,
+                "--backup",
+                manifest.id,
+                when="to restore them all",
+                gives_up="what the other shards have received since that backup",
+            ),
         ) from None
     if not files:
         raise CheckFailed(f"shard {shard} of stack {inventory.stack} has no primary that serves slots. Nothing was changed")
@@ -301,7 +309,7 @@ def _require_unchanged(
     try:
         require_no_data(observation, map(access.inventory.node, files))
     except HoldsData as error:
-        raise CheckFailed(f"{error}. It was written while the backup was fetched; nothing was replaced") from None
+        raise CheckFailed(error, ". It was written while the backup was fetched; nothing was replaced") from None
 
 
 def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
@@ -370,7 +378,7 @@ def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: fl
         lambda: ", ".join(not_serving(observe(access), primaries)),
         round(seconds),
         POLL_SECONDS,
-        remedy=f"see `redis-topologies status --stack {access.inventory.stack}`",
+        remedy=Remedy.STATUS(access.inventory.stack),
     )
 
 

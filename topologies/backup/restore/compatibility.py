@@ -85,7 +85,7 @@ def require_capacity(
     for name, shard in files.items():
         restarted = replace(capacities[name], backlog_bytes=0)  # its replication backlog is empty then
         if problem := restarted.memory_problem(size := manifest.data_memory_bytes(shard)):
-            raise CheckFailed(f"{name} {problem}. Nothing was changed; `{more_memory(stack, size)}` makes room")
+            raise CheckFailed(f"{name} {problem}. Nothing was changed", more_memory(stack, size))
         if capacities[name].databases < databases:
             raise FilesDoNotFit(f"the backup can have keys in {databases} databases, {name} has {capacities[name].databases}")
         if missing := sorted(set(manifest.modules) - capacities[name].modules):

@@ -11,6 +11,7 @@ from topologies.converge.lost_data import refuse_lost_data
 from topologies.errors import HoldsData, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.hosts.node_containers import Containers
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.reshard.journal import no_moves
 from topologies.stack.inventory import Access, NodeEntry
@@ -53,8 +54,10 @@ def start_nodes(
             wait.restart()
         if not wait.pause(reason := "; ".join(waiting) or "it has no primary"):
             raise Unreachable(
-                f"stack {inventory.stack} cannot be restored now: {reason}. Nothing was changed. "
-                f"Run `redis-topologies up --stack {inventory.stack}`, and then this command again"
+                f"stack {inventory.stack} cannot be restored now: ",
+                reason,
+                ". Nothing was changed",
+                Remedy.UP(inventory.stack, then="this command again"),
             )
 
 

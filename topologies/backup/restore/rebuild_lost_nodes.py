@@ -20,6 +20,7 @@ from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.stack_engines import StackEngines
 from topologies.hosts.update_stack import update_stack
+from topologies.next_steps import Remedy, advised, by_hand
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.progress import Report
 from topologies.servers.replies import Slots
@@ -70,7 +71,7 @@ def _update_unless_slots_must_move(access: Access) -> str:
     try:
         return update_stack(origin_of(access))
     except Busy:
-        return f"the update is not complete: run `redis-topologies up --stack {access.inventory.stack}` after the restore"
+        return advised("the update is not complete", Remedy.UP(access.inventory.stack, when="after the restore"))
 
 
 def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> bool:
@@ -117,8 +118,9 @@ def _create_closed_volume(client: Any, inventory: Inventory, node: NodeEntry, la
             with contextlib.suppress(APIError):  # it is empty, and the error below names it
                 client.volumes.get(node.volume).remove()
         raise CheckFailed(
-            f"volume {node.volume} of {node.name} cannot be prepared: {problem}. If you need its data, run "
-            f"`redis-topologies up --stack {inventory.stack}` instead, else remove it. No node was created"
+            f"volume {node.volume} of {node.name} cannot be prepared: {problem}. No node was created",
+            Remedy.UP(inventory.stack, when="if you need its data"),
+            by_hand("remove that volume", when="otherwise"),
         )
 
 

@@ -86,7 +86,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
         raise
     except ToolkitError as error:
         run_job(backups, Record(manifest.id, "rehearsal", "failed", {"reason": str(error)}))
-        raise CheckFailed(f"the rehearsal of backup {manifest.id} failed: {error}") from None
+        raise CheckFailed(f"the rehearsal of backup {manifest.id} failed: ", error) from None
     run_job(backups, Record(manifest.id, "rehearsal", "passed", outcome))
     return outcome
 

@@ -11,6 +11,7 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.hosts.docker_client import docker_client
+from topologies.next_steps import Remedy
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.pulumi_cli.terminal import run_visibly
 from topologies.servers.capacity import Capacity
@@ -30,8 +31,9 @@ def require_shards(inventory: Inventory, shards: int) -> None:
     if has != shards:
         count = "1 shard" if has == 1 else f"{has} shards"
         raise UsageError(
-            f"stack {inventory.stack} has {count}, not {shards}; leave --shards out, name a new stack with --to, or change its "
-            f"spec first (redis-topologies up --stack {inventory.stack} --set shards={shards}). Nothing was changed"
+            f"stack {inventory.stack} has {count}, not {shards}, so nothing was changed; leave --shards out, or name a new "
+            "stack with --to",
+            Remedy.UP(inventory.stack, "--set", f"shards={shards}", when="to change this one first"),
         )
 
 
@@ -46,9 +48,8 @@ def is_new(project: Project, name: str) -> bool:
         return False
     if stack.is_declared:
         raise UsageError(
-            f"stack {stack} has a spec and is not up; set its shards there and bring it up (redis-topologies up "
-            f"--stack {stack}), "
-            "or use a name that is free"
+            f"stack {stack} has a spec and is not up; use a name that is free",
+            Remedy.UP(stack, when="to restore into that stack", first="set its shards in the spec"),
         )
     return True
 
@@ -88,5 +89,5 @@ def bring_up(stack: SpecStack, spec: Mapping[str, Any]) -> Path:
     command, environment = stack.command("up", str(path))
     code = run_visibly(command, environment=environment, stdout=sys.stderr)  # standard output is for the result alone
     if code != ExitCode.OK:
-        raise ToolkitError(f"stack {stack} is not up, see the messages above; `redis-topologies up --stack {stack}` goes on")
+        raise ToolkitError(f"stack {stack} is not up, see the messages above", Remedy.UP(stack, when="to go on"))
     return path

@@ -252,8 +252,10 @@ def _require_space(
     def require(needed: Mapping[str, float]) -> None:
         for name, size in needed.items():
             if problem := capacities[name].memory_problem(size):
-                command = more_memory(access.inventory.stack, size)
-                raise CheckFailed(f"{name} {problem}. Nothing was changed; run `{command}`, or give the target more shards")
+                raise CheckFailed(
+                    f"{name} {problem}. Nothing was changed; give the target more shards or more memory",
+                    more_memory(access.inventory.stack, size),
+                )
         require_disk(access, needed)
 
     everything = sum(data_memory_bytes(one.ask_once(server_fields)) for one in sources)

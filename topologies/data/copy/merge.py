@@ -78,8 +78,8 @@ class Merge:
             limit, used = int(memory["maxmemory"]), int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])
             if limit and used + size > limit:
                 raise CheckFailed(
-                    f"{name} has room for {max(0, limit - used) / 1e6:,.1f} MB, and its missing keys take {size / 1e6:,.1f} MB. "
-                    f"`{more_memory(stack, used + size)}` makes room for them"
+                    f"{name} has room for {max(0, limit - used) / 1e6:,.1f} MB, and its missing keys take {size / 1e6:,.1f} MB",
+                    more_memory(stack, used + size),
                 )
 
     def add_missing(self, found: Findings) -> Findings:

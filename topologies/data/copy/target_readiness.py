@@ -10,6 +10,7 @@ from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import DATA, Containers
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
 from topologies.waiting import Wait
@@ -44,7 +45,7 @@ def require_writable(access: Access, shards: TargetShards) -> None:
             if not refusals:
                 return
             if not wait.pause(refusals[0]):
-                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed; see redis-topologies status")
+                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed", Remedy.STATUS())
 
 
 def require_disk(access: Access, data_bytes: Mapping[str, float]) -> None:

@@ -12,6 +12,7 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import look
 from topologies.health.parameters import MEMORY_LIMITS, declared_limits
 from topologies.health.slots import cluster_slots, require_all_slots
+from topologies.next_steps import Remedy
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.node_connections import Fleet, Refused
@@ -65,7 +66,8 @@ def find_targets(access: Access) -> TargetShards:
     if len(primaries) != 1:
         raise CheckFailed(
             f"stack {inventory.stack} has {len(primaries)} primaries that answer ({', '.join(primaries) or 'none'}) and needs "
-            "one; look with redis-topologies status"
+            "one",
+            Remedy.STATUS(inventory.stack),
         )
     return TargetShards(primaries)
 
@@ -125,8 +127,9 @@ class TargetConnection(KeyLink):
         if any(part in text for part in PRIMARY_CHANGED):
             return TargetMoved(f"{self.node.name}: {text}")
         if "maxmemory" in text:
-            command = more_memory(self._inventory.stack, self._inventory.declared.memory.maxmemory)
-            return CheckFailed(f"{self.node.name} is full; run `{command}`, and then this command again")
+            return CheckFailed(
+                f"{self.node.name} is full", more_memory(self._inventory.stack, self._inventory.declared.memory.maxmemory)
+            )
         if "DUMP payload" in text:
             return CheckFailed(f"{self.node.name} cannot read what a newer engine wrote ({text}); use an engine as new as that")
         return CheckFailed(f"{self.node.name} refused a key: {text}")

@@ -13,6 +13,7 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import ROOT, ContainerDescription
 from topologies.hosts.node_containers import TRIES, run_script
 from topologies.hosts.stack_engines import StackEngines
+from topologies.next_steps import Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
 
 T = TypeVar("T")
@@ -41,9 +42,7 @@ class StackContainers:
         try:
             container: Container = self.engines.of(node).containers.get(node.container)
         except NotFound:
-            raise FaultFailed(
-                f"there is no container {node.container}; run `redis-topologies up --stack {self.inventory.stack}`"
-            ) from None
+            raise FaultFailed(f"there is no container {node.container}", Remedy.UP(self.inventory.stack)) from None
         return container
 
     def state(self, node: NodeEntry) -> dict[str, Any]:

@@ -11,6 +11,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import observe
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.servers.node_connections import Fleet, endpoint
@@ -66,9 +67,7 @@ class Rotate(Fault):
 
     def prepare(self) -> None:
         if self._stack.rotations().unfinished:
-            raise FaultFailed(
-                f"another rotation is not finished; run `redis-topologies rotate --if-due --stack {self._stack}` first"
-            )
+            raise FaultFailed("another rotation is not finished", Remedy.ROTATE(self._stack, "--if-due", then="this drill again"))
         self._copies, self._primaries = self._full_copies(), self._current_primaries()
 
     def inject(self) -> str:

@@ -14,6 +14,7 @@ from topologies.drills.faults.process import START_SECONDS, KillAndKeepDown, ens
 from topologies.errors import ToolkitError
 from topologies.health.observation import observe
 from topologies.health.problems import find_problems
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.promotion import prepare_to_follow, promote, promote_by_force
 from topologies.servers.node_connections import Fleet
@@ -40,7 +41,7 @@ class LoseSite(KillAndKeepDown):
     def prepare(self) -> None:
         there = observe(self._standby.access)
         if not there.is_standby or find_problems(there, self._standby.inventory):
-            raise FaultFailed(f"{there.stack} is no healthy standby; see `redis-topologies status --stack {there.stack}`")
+            raise FaultFailed(f"{there.stack} is no healthy standby", Remedy.STATUS(there.stack))
         self._before = observe(self._site.access)
         prepare_to_follow(self._site, self._before, self._standby)
 
@@ -64,8 +65,7 @@ class LoseSite(KillAndKeepDown):
         try:
             self._come_back()
         except ToolkitError as error:
-            remedy = f"`redis-topologies promote --stack {self._site.name}` moves the writes back"
-            raise FaultFailed(f"{error}; {remedy}") from None
+            raise FaultFailed(error, Remedy.PROMOTE(self._site.name, when="to move the writes back")) from None
         return f"{self._site.name} takes the writes again, and {self._standby.name} follows it"
 
     def _come_back(self) -> None:

@@ -18,6 +18,7 @@ from typing import Any, Self
 from topologies.drills.load.client_containers import ClientContainer, StartedContainer
 from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts.container_code import bootstrap, pack
+from topologies.next_steps import Remedy
 
 READY_SECONDS = 30.0
 CLOCK_ROUNDS = 9
@@ -64,7 +65,7 @@ class ClientProcess:
             )
         except FileNotFoundError:
             raise Unreachable(
-                f"{command[0]} is not on PATH; install it; `redis-topologies doctor` shows what else is missing"
+                f"{command[0]} is not on PATH; install it", Remedy.DOCTOR(when="to see what else is missing")
             ) from None
         self._threads = [threading.Thread(target=job, daemon=True) for job in (self._read_history, self._read_answers)]
         for thread in self._threads:

@@ -15,6 +15,7 @@ from topologies.hosts.images.image_recipes import KIND_LABEL
 from topologies.hosts.images.node_images import Candidate, candidates_of, obtain, obtain_first
 from topologies.hosts.images.provide import to_stderr
 from topologies.hosts.volume_files import parse_identity, read_files
+from topologies.next_steps import Remedy, advised
 from topologies.plan.nodes import LABEL_PREFIX, MODULES_LABEL
 from topologies.progress import Report
 from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image, candidate_releases, official_image
@@ -23,7 +24,7 @@ from topologies.spec.field_paths import listed
 from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import search_notes
-from topologies.stack.consent import consent_command, has_consent
+from topologies.stack.consent import has_consent
 
 
 @dataclass(frozen=True)
@@ -115,8 +116,11 @@ def _require_user(engine: EngineSpec, facts: ImageFacts) -> None:
 def _require_former_modules(stack: str, former: FormerEngine, modules: Sequence[str]) -> None:
     if gone := [_file(module) for module in former.modules if _file(module) not in map(_file, modules)]:
         raise InvalidInput(
-            f"stack {stack} has run with {', '.join(gone)}, and a server does not load data that an absent module has written, "
-            f"often not even an empty snapshot; keep it in engine.modules. If it stores nothing: {consent_command(stack)}"
+            advised(
+                f"stack {stack} has run with {', '.join(gone)}, and a server does not load data that an absent module has "
+                "written, often not even an empty snapshot; keep it in engine.modules",
+                Remedy.UP_WITH_LOSS(stack, when="if it stores nothing", gives_up="that module"),
+            )
         )
 
 

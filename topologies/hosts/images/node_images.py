@@ -7,6 +7,7 @@ from topologies.errors import InvalidInput, Unreachable
 from topologies.hosts.images.downloads import carry_over, is_temporary, is_unanswered
 from topologies.hosts.images.image_facts import ImageFacts, read_facts
 from topologies.hosts.images.provide import provide_image, provide_on_hosts, to_stderr
+from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.spec.engine_candidates import candidate_images, official_image
 from topologies.spec.engine_versions import Release, release, tested_versions, version_key
@@ -33,8 +34,10 @@ def obtain(image: str, clients: Sequence[Any], addresses: Sequence[str], report:
     first, *others = (read_facts(client, image) for client in clients)
     if different := next((facts for facts in others if (facts.release, facts.modules) != (first.release, first.modules)), None):
         raise InvalidInput(
-            f"the image {image} differs among the hosts ({first.name} {first.version}, {different.name} {different.version}); "
-            f"run `docker pull {image}` on each"
+            advised(
+                f"the image {image} differs among the hosts ({first.name} {first.version}, {different.name} {different.version})",
+                Remedy.DOCKER(None, "pull", image, when="on each host"),
+            )
         )
     return first
 

@@ -151,7 +151,7 @@ def _pull_or_copy(host: str, hosts: list[str], image: str, report: Report) -> No
         # A copy has no digest.
         source = None if "@" in image else _first_with(_sources(host, hosts), image)
         if source is None:
-            raise Unreachable(str(error) if host == LOCAL_HOST else f"{address_of(host)}: {error}") from None
+            raise Unreachable("" if host == LOCAL_HOST else f"{address_of(host)}: ", error) from None
         _copy(source, host, image, report)
 
 

@@ -1,12 +1,12 @@
 """Brings a stack up: its configuration, repairs after an interrupted run, then `pulumi up`."""
 
-import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
 from topologies.errors import ExitCode, UsageError
 from topologies.hosts.docker_client import use_no_certificates
 from topologies.hosts.state_guard import StateGuard, require_current_state
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import Declined, has_yes
 from topologies.provision.lifecycle.healing import finish_healing, heal
@@ -74,7 +74,7 @@ def bring_up(
         heal(stack.home, state, engines, _report)
         # Skip the preview: the update makes the same checks before its first change. Hide the outputs, which are long.
         arguments = ["up", "--yes", "--skip-preview", "--suppress-outputs", *state.options, *options]
-        again = f"`redis-topologies up --stack {stack}`"
+        again = Remedy.UP(stack)
         variables = ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None
         try:
             with with_advice(undo):
@@ -82,7 +82,7 @@ def bring_up(
         finally:
             StateGuard.of(stack).save()
         if code == ExitCode.INTERRUPTED:
-            _report(f"interrupted; {again} continues from here, and until then a node may be missing")
+            _report(f"interrupted; `{again.command()}` continues from here, and until then a node may be missing")
             return code
         clean_former_places(stack, spec, state)
         finish_healing(state, engines, _report, lambda: [stack.access()])
@@ -100,10 +100,10 @@ def take_over_settings(stack: SpecStack, report: Report, file: Path | None = Non
 
     def require_same_file(deployed: Deployed) -> None:
         if file and (other := stack.spec_file(deployed.values)) != file and not _has_spec(stack, file):
-            up = f"redis-topologies up {shlex.quote(str(file))} --stack"
             raise UsageError(
-                f"there is a stack {stack} already, from the spec {deployed.values.get(SPEC_KEY, other)}; nothing was changed. "
-                f"For a second stack: `{up} {stack}-2`. To change that one to this spec: `{up} {stack}`"
+                f"there is a stack {stack} already, from the spec {deployed.values.get(SPEC_KEY, other)}; nothing was changed",
+                Remedy.UP(f"{stack}-2", str(file), when="for a second stack"),
+                Remedy.UP(stack, str(file), when="to change that one to this spec"),
             )
 
     try:

@@ -1,6 +1,5 @@
 """Brings up everything that a user's own Pulumi program declares, and heals its stacks as `bring_up.py` heals one."""
 
-import shlex
 import sys
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import ExitStack, suppress
@@ -11,6 +10,7 @@ from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors, docker_client
 from topologies.hosts.engine_affinity import follow_stacks
 from topologies.hosts.state_guard import StateGuard
+from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.healing import finish_healing, heal
 from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state, remove_unknown
 from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
@@ -114,7 +114,7 @@ def _override(stack: ProgramStack, changes: Changes) -> None:
 
 def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Sequence[str]) -> int:
     home = project.home
-    again = f"`redis-topologies up --project {shlex.quote(str(project.folder))}`"
+    again = Remedy.UP(None, "--project", str(project.folder))
     if not owners:
         return run_with_pulumi_output(home, arguments, again)
     on_hosts = {stack: _next_spec(stack) for stack in project.stacks() if stack.spec().hosts}

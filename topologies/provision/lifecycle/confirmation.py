@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.health.observation import observe
 from topologies.health.shards import live_shards
+from topologies.next_steps import Remedy
 from topologies.plural import plural
 from topologies.stack.intended_stack import doubt_about
 from topologies.stack.spec_project import SpecStack
@@ -41,8 +42,8 @@ def require_meant(stack: Stack) -> None:
     """Raises UsageError if the current folder points to another stack than the one that is about to lose something."""
     if isinstance(stack, SpecStack) and (doubt := doubt_about(stack)):
         raise UsageError(
-            f"{doubt}, so nothing was changed. If you mean that stack, run the command in {stack.spec_file().parent}. "
-            "`redis-topologies ls` shows the spec of each stack"
+            f"{doubt}, so nothing was changed. If you mean that stack, run the command in {stack.spec_file().parent}",
+            Remedy.LIST_STACKS(when="to see the spec of each stack"),
         )
 
 

@@ -15,6 +15,7 @@ from topologies.health.shards import live_shards
 from topologies.hosts.docker_client import clients_or_errors, docker_client
 from topologies.hosts.state_guard import require_current_state
 from topologies.hosts.swarm import remove_host
+from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
@@ -149,8 +150,8 @@ def _require_all_answer(stack: Stack, spec: Spec) -> None:
     found = clients_or_errors({name: one for name, one in spec.hosts.items() if not one.drained})
     if silent := [name for name, client in found.items() if isinstance(client, Unreachable)]:
         raise Unreachable(
-            f"nodes move only while all hosts answer, and {' and '.join(silent)} does not. If the machine is lost for good: "
-            f"`redis-topologies hosts forget {silent[0]} --stack {stack}`. Nothing was changed"
+            f"nodes move only while all hosts answer, and {' and '.join(silent)} does not. Nothing was changed",
+            Remedy.FORGET_HOST(stack, silent[0], when="if the machine is lost for good"),
         )
 
 
@@ -169,15 +170,14 @@ def _require_lost(stack: Stack, spec: Spec, host: str, accept_loss: bool) -> Non
     alive = [node.name for node in observation.answering if access.inventory.node(node.name).docker_host == host]
     if alive or _answers(spec.hosts[host]):
         what = f"{', '.join(alive)} on it answers" if alive else "its Docker engine answers"
-        raise CheckFailed(
-            f"host {host} is not lost: {what}. `redis-topologies hosts drain {host} --stack {stack}` moves its nodes"
-        )
+        raise CheckFailed(f"host {host} is not lost: {what}", Remedy.DRAIN_HOST(stack, host, when="to move its nodes"))
     if accept_loss or accepts_loss(access.inventory):
         return
     if only := tuple(without_copy(observation, access.inventory, host)):
         raise CheckFailed(
-            f"no other host that answers has the data of {', '.join(only)}, so the stack would go on without it. If the machine "
-            f"cannot be repaired: `redis-topologies hosts forget {host} --accept-loss --stack {stack}`. Nothing was changed"
+            f"no other host that answers has the data of {', '.join(only)}, so the stack would go on without it. Nothing was "
+            "changed",
+            Remedy.FORGET_HOST_WITH_LOSS(stack, host, when="if the machine cannot be repaired", gives_up="that data"),
         )
 
 

@@ -15,6 +15,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import managed_swarm
+from topologies.next_steps import Advice, Remedy, advised
 from topologies.provision.lifecycle.recovery import volumes_of
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.stack import Stack
@@ -63,7 +64,9 @@ def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
     if found := _find(stack, {host: engine}):
         raise CheckFailed(
             f"host {host} has data of {', '.join(old.node.name for old in found)} from an earlier time, which may be the only "
-            f"copy. If nobody needs it, run {_deletion(engine, found)} and `redis-topologies up --stack {stack}`"
+            "copy",
+            *_deletion(engine, found),
+            Remedy.UP(stack, when="after that"),
         )
 
 
@@ -73,20 +76,25 @@ def returned_hosts(stack: Stack, inventory: Inventory) -> Iterator[str]:
     for name, engine in clients_or_errors(drained).items() if drained else ():
         if isinstance(engine, Unreachable) or not (found := _find(stack, {name: engine})):
             continue
-        rejoin = f"`docker -H {drained[name].docker} swarm leave --force`, `redis-topologies hosts join --stack {stack}`, "
-        yield (
-            f"host {name} is back, and takes no part in the stack. It has old data of {', '.join(old.node.name for old in found)}"
-            f". To delete that and use the host again, run {_deletion(engine, found)}, "
-            f"{'' if managed_swarm(engine.info()) else rejoin}and `redis-topologies hosts resume {name} --stack {stack}`"
+        rejoin = (
+            Remedy.DOCKER(drained[name].docker, "swarm", "leave", "--force", when="after that"),
+            Remedy.JOIN_HOSTS(stack, when="after that"),
+        )
+        yield advised(
+            f"host {name} is back, and takes no part in the stack. It has old data of "
+            f"{', '.join(old.node.name for old in found)}",
+            *_deletion(engine, found),
+            *(() if managed_swarm(engine.info()) else rejoin),
+            Remedy.RESUME_HOST(stack, name, when="to use the host again"),
         )
 
 
-def _deletion(engine: Any, found: Sequence[OldCopy]) -> str:
+def _deletion(engine: Any, found: Sequence[OldCopy]) -> tuple[Advice, ...]:
     """The commands that delete old copies. Docker deletes no volume that a container still has, even a stopped one."""
-    docker, volumes = f"docker -H {engine.api.address}", [old.volume for old in found]
+    docker, volumes, unneeded = engine.api.address, [old.volume for old in found], "if nobody needs it"
     users = sorted(entry["Names"][0].lstrip("/") for entry in engine.api.containers(all=True, filters={"volume": volumes}))
-    removal = f"`{docker} rm --force {' '.join(users)}`, " if users else ""
-    return f"{removal}`{docker} volume rm {' '.join(volumes)}`"
+    removal = (Remedy.DOCKER(docker, "rm", "--force", *users, when=unneeded),) if users else ()
+    return (*removal, Remedy.DELETE_VOLUMES(docker, *volumes, when="after that" if users else unneeded, gives_up="that data"))
 
 
 def delete_old_copies(

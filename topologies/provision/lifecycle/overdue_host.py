@@ -12,6 +12,7 @@ from topologies.health.observation import Observation, observe
 from topologies.health.shards import live_shards
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.swarm import seconds_down
+from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.provision.lifecycle.host_changes import forget, without_copy
 from topologies.spec.durations import words_of
@@ -26,19 +27,22 @@ def forget_if_due(stack: Stack, report: Report = print) -> int:
     grace = spec.healing.forget_after_seconds
     if grace is None:
         raise InvalidInput(
-            f"stack {stack} does not say how long a host may be away; add `healing.forget_after_seconds` to its spec, or run "
-            f"`redis-topologies up --stack {stack} --set healing.forget_after_seconds=10m`"
+            advised(
+                f"stack {stack} does not say how long a host may be away; add `healing.forget_after_seconds` to its spec",
+                Remedy.UP(stack, "--set", "healing.forget_after_seconds=10m", when="to set it without an edit"),
+            )
         )
     engines = clients_or_errors({name: spec.hosts[name] for name in inventory.docker_hosts})
     away = [name for name, found in engines.items() if isinstance(found, Unreachable)]
     if not away:
         report("nothing is due")
         return ExitCode.OK
-    observation, status = observe(access), f"`redis-topologies status --stack {stack}`"
+    observation, status = observe(access), Remedy.STATUS(stack)
     if len(missing := {*away, *silent_host_names(observation, inventory)}) > 1:
         raise Unreachable(
             f"hosts {' and '.join(sorted(missing))} do not answer, so this machine may be the one that is cut off. "
-            f"Nothing was changed; see {status}"
+            f"Nothing was changed",
+            status,
         )
     (host,) = away
     seconds = seconds_down(next(found for name, found in engines.items() if name != host), spec.hosts[host].address)
@@ -49,7 +53,7 @@ def forget_if_due(stack: Stack, report: Report = print) -> int:
         report(f"host {host} does not answer this machine, but the other hosts have not lost it; nothing is due")
         return ExitCode.OK
     if obstacle := loss_of_forgetting(observation, inventory, host):
-        raise CheckFailed(f"host {host} is overdue, but {obstacle}, so a person must decide. Nothing was changed; see {status}")
+        raise CheckFailed(f"host {host} is overdue, but {obstacle}, so a person must decide. Nothing was changed", status)
     report(f"host {host} has been away for more than {words_of(grace)}, so its nodes are recreated on the other hosts")
     return forget(stack, host, report=report)
 

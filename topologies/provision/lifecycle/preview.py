@@ -8,6 +8,7 @@ from pathlib import Path
 from topologies.errors import ExitCode
 from topologies.hosts.docker_client import use_no_certificates
 from topologies.hosts.engine_affinity import follow_stacks
+from topologies.next_steps import by_hand
 from topologies.provision.lifecycle.bring_up import take_over_settings, with_spec_file
 from topologies.provision.lifecycle.program_stacks import created_in_state
 from topologies.provision.lifecycle.recovery import parse_state
@@ -21,7 +22,7 @@ from topologies.stack.spec_project import PREVIEW_VARIABLE, SpecStack
 from topologies.stack.stack import Changes
 from topologies.stack.stack_config import PROJECT
 
-AGAIN = "the same command"
+AGAIN = by_hand("run the same command again")
 
 
 def preview(stack: SpecStack, options: Sequence[str], changes: Changes, file: Path | None, may_switch_file: bool) -> int:

@@ -20,6 +20,7 @@ from topologies.hosts.copy_to_volume import VOLUME_WRITER
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.remove_network import remove_network
 from topologies.hosts.volume_files import VOLUME_READER
+from topologies.next_steps import Remedy, by_hand
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.lifecycle.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.lifecycle.update_progress import run_update
@@ -37,7 +38,7 @@ from topologies.stack.absent_hosts import (
     provider_of,
     resources_on,
 )
-from topologies.stack.consent import consent_command, has_consent
+from topologies.stack.consent import has_consent
 from topologies.stack.stack import Stack
 
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"
@@ -168,9 +169,10 @@ def require_same_machines(stack: Stack, state: StackState, hosts: Mapping[str, H
         before, now = state.engines[name], hosts[name].docker
         if now != before and not docker_client(now).api.containers(all=True, filters=labels_of(stack)):
             raise CheckFailed(
-                f"host {name} is another machine now, and its containers are on the one at {before}. Set that address again, and "
-                f"give the new machine another name; `redis-topologies hosts drain {name} --stack {stack}` empties the old one. "
-                f"If it is lost for good, run `forget {name}` instead, then change the address"
+                f"host {name} is another machine now, and its containers are on the one at {before}. Set that address again, "
+                "and give the new machine another name",
+                Remedy.DRAIN_HOST(stack, name, when="to empty the old one"),
+                Remedy.FORGET_HOST(stack, name, when="if it is lost for good", then="change the address"),
             )
 
 
@@ -204,7 +206,7 @@ def finish_pending(home: PulumiStack, state: StackState, prefix: str = "") -> St
 def refresh(home: PulumiStack, options: Sequence[str]) -> None:
     """Run `pulumi refresh`, showing only problems. Raises the reason if it fails."""
     arguments = ["refresh", "--yes", "--skip-preview", "--non-interactive", "--suppress-outputs", *options]
-    if run_update(home, arguments, lambda _line: None, "the same command") == ExitCode.INTERRUPTED:
+    if run_update(home, arguments, lambda _line: None, by_hand("run the same command again")) == ExitCode.INTERRUPTED:
         raise KeyboardInterrupt
 
 
@@ -279,8 +281,9 @@ def _require_files(stack: Stack, nodes: Mapping[StackObject, docker.DockerClient
         losses = [f"{node.name} {loss}" for node, loss in zip(nodes, pool.map(_loss, nodes.values(), nodes), strict=True) if loss]
     if losses:
         raise CheckFailed(
-            f"Pulumi's state does not know running nodes of stack {stack}, and data would be lost with them: {'; '.join(losses)}"
-            f". Nothing was removed. Bring the state back, or give the data up: {consent_command(stack.name)}"
+            f"Pulumi's state does not know running nodes of stack {stack}, and data would be lost with them: "
+            f"{'; '.join(losses)}. Nothing was removed. Bring the state back",
+            Remedy.UP_WITH_LOSS(stack, when="if it is lost"),
         )
 
 

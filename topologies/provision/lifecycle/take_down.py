@@ -1,8 +1,8 @@
 """Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from itertools import product
 from typing import Any, Literal
@@ -10,7 +10,6 @@ from typing import Any, Literal
 import docker
 from docker.errors import APIError, NotFound
 
-from topologies import PROGRAM
 from topologies.converge.data_files import may_hide_changes, save_changes
 from topologies.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
 from topologies.converge.temporary_replicas import temporary_primaries
@@ -23,6 +22,7 @@ from topologies.hosts.node_containers import Containers
 from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.migration.release import give_up, require_complete_source
+from topologies.next_steps import Advice, Remedy, advised, joined
 from topologies.provision.lifecycle.bring_up import take_over_settings
 from topologies.provision.lifecycle.confirmation import confirm, describe, has_yes
 from topologies.provision.lifecycle.other_owners import namesakes, require_own
@@ -90,7 +90,7 @@ def take_down(stack: SpecStack, data: Data, options: Sequence[str] = (), dry_run
             # A stack that was removed from the backend alone has left its containers and network.
             remove_unknown(engines, stack, StackState(), certain=True, keeps_data=data == "keep")
         if not is_preview:
-            _handle_volumes(engines, stack, data, f"redis-topologies down --stack {stack} --data delete")
+            _handle_volumes(engines, stack, data, Remedy.DELETE_DATA(stack))
             if data == "delete":
                 require_none_left(engines, [stack.name])
     return ExitCode.OK
@@ -108,12 +108,12 @@ def _destroy_stack(stack: SpecStack, engines: Sequence[docker.DockerClient], dat
     before = {name for name in volumes_of(engines, stack) if not name.endswith(CONFIG_VOLUME_END)}
     require_complete_source(stack.name)
     if data == "keep":
-        _require_files(stack, f"redis-topologies down --stack {stack} --data delete")
+        _require_files(stack, Remedy.DELETE_DATA(stack))
         kept.keep(home)  # the destroy does that too, but not for a state of an earlier release
-    again = f"`redis-topologies down --stack {stack}{' --data delete' if data == 'delete' else ''}`"
+    again = Remedy.DELETE_DATA(stack) if data == "delete" else Remedy.DOWN(stack)
     code = _destroy(partial(run_update, home, ["destroy", "--yes", *options], _report, again), home, engines, {stack: None})
     if code == ExitCode.INTERRUPTED:
-        _report(f"interrupted; {again} continues from here")
+        _report(f"interrupted; `{again.command()}` continues from here")
     elif data == "keep" and (gone := sorted(before - {*volumes_of(engines, stack)})):
         _report(f"deleted the volumes {', '.join(gone)}, because data.on_destroy is delete")
     return code
@@ -172,7 +172,9 @@ def _destroy_program(
     options: Sequence[str],
 ) -> int:
     home = project.home
-    delete = shlex.join((PROGRAM, "down", "--data", "delete", "--project", str(project.folder), "--pulumi-stack", str(home.name)))
+    where = ("--project", str(project.folder), "--pulumi-stack", str(home.name))
+    delete = Remedy.DELETE_DATA(None, *where)
+    again = delete if data == "delete" else Remedy.DOWN(None, *where)
     for stack, owner in owners.items():
         StateGuard(home, stack.name, owner, engines).require_current()
         require_complete_source(stack.name)
@@ -180,9 +182,7 @@ def _destroy_program(
             _require_files(stack, delete)
     if data == "keep":
         kept.keep(home)
-    code = _destroy(
-        partial(run_with_pulumi_output, home, ["destroy", "--yes", *options], "the same command"), home, engines, owners
-    )
+    code = _destroy(partial(run_with_pulumi_output, home, ["destroy", "--yes", *options], again), home, engines, owners)
     if code != ExitCode.OK or PREVIEW_ONLY in options:
         return code
     for stack, owner in owners.items():
@@ -249,11 +249,12 @@ def _end_migration(stack: str) -> None:
         print(f"down: {error}")
 
 
-def _require_files(stack: Stack, give_up: str) -> None:
+def _require_files(stack: Stack, give_up: Advice) -> None:
     """Save unsaved changes, and raise UsageError if stopping the nodes would still lose data.
 
     `give_up` is the command that the message suggests for accepting the loss.
     """
+    give_up = replace(give_up, when="if nobody needs it")
     try:
         access = stack.access()
     except (Unreachable, UsageError):  # its first `up` did not end
@@ -262,9 +263,9 @@ def _require_files(stack: Stack, give_up: str) -> None:
         return
     if temporary := temporary_primaries(access.inventory):
         raise UsageError(
-            f"an interrupted update has left {' and '.join(temporary)} as primary, whose data would be gone. First run "
-            f"`redis-topologies up --stack {stack}`, which hands over to nodes that stay; or give the data up: `{give_up}`. "
-            "Nothing was changed"
+            f"an interrupted update has left {' and '.join(temporary)} as primary, whose data would be gone. Nothing was changed",
+            Remedy.UP(stack, when="to hand over to nodes that stay"),
+            give_up,
         )
     with Fleet(access) as fleet:
         observation = look(fleet, access.inventory)
@@ -272,13 +273,17 @@ def _require_files(stack: Stack, give_up: str) -> None:
         observation = save_changes(fleet, access.inventory, observation, primaries)
     if newer := newer_replicas(observation, access.inventory):
         raise UsageError(
-            f"stack {stack} would start again with older data: {newer}. Promote a replica first: "
-            f"`redis-topologies switchover --stack {stack} --accept-loss`; or give the data up: `{give_up}`. Nothing was changed"
+            f"stack {stack} would start again with older data: {newer}. Nothing was changed",
+            Remedy.TAKEOVER(stack, when="to promote a replica first"),
+            give_up,
         )
     if lost := data_in_memory_only(observation) or _hidden_in_silence(Containers(access.inventory), observation):
         raise UsageError(
-            f"stack {stack} cannot keep its data when it stops: {lost}. Make a backup first "
-            f"(`redis-topologies backup create --stack {stack}`), or give the data up: `{give_up}`. Nothing was changed"
+            f"stack {stack} cannot keep its data when it stops: ",
+            lost,
+            ". Nothing was changed",
+            Remedy.CREATE_BACKUP(stack, when="to save it first"),
+            give_up,
         )
 
 
@@ -287,16 +292,21 @@ def _hidden_in_silence(containers: Containers, observation: Observation) -> str:
     inventory = containers.inventory
     alone = [name for shard in live_shards(observation, inventory).values() if not shard.primaries for name in shard.nodes]
     silent = [inventory.node(name) for name in alone if not observation.of(name).reachable]
-    return "; ".join(
-        f"{node.name} runs but does not answer, and writes no append-only file (`docker kill {node.container}` gives up its last "
-        "changes alone)"
-        for node in silent
-        if may_hide_changes(containers, node)
+    return joined(
+        "; ",
+        (
+            advised(
+                f"{node.name} runs but does not answer, and writes no append-only file",
+                Remedy.DOCKER(None, "kill", node.container, gives_up="its last changes alone"),
+            )
+            for node in silent
+            if may_hide_changes(containers, node)
+        ),
     )
 
 
 def _handle_volumes(
-    engines: Sequence[docker.DockerClient], stack: Stack, data: Data, delete: str, owner: str | None = None
+    engines: Sequence[docker.DockerClient], stack: Stack, data: Data, delete: Advice, owner: str | None = None
 ) -> None:
     """Delete the stack's volumes, or say which ones stay, and that the command `delete` removes them.
 
@@ -306,7 +316,7 @@ def _handle_volumes(
     unlabelled = [name for client in engines for name in unlabelled_volumes(client, stack.name)]
     if data == "keep" and (left := sorted({*names, *unlabelled})):
         print(f"down: kept the volumes {', '.join(left)}; `redis-topologies up --stack {stack}` uses them again")
-        print(f"down: to delete them: {delete}")
+        print(f"down: to delete them: {delete.command()}")
         return
     for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:
         try:

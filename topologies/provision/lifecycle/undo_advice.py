@@ -1,10 +1,10 @@
 """Tells how to take back the overrides of a failed `up`. They are stored first, so every later `up` would fail alike."""
 
-import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
+from topologies.next_steps import Remedy, advised
 from topologies.stack.deployed_settings import SECRET
 from topologies.stack.stack import Changes, Stack
 from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
@@ -23,7 +23,7 @@ def undo_advice(stack: Stack, changes: Changes) -> str:
         if before.get(path) != value and path not in (SPEC_KEY, OWNER_KEY) and SECRET not in (before.get(path), value)
         for word in (("--set", f"{path}={before[path]}") if path in before else ("--unset", path))
     ]
-    return f"Your change stays stored; `redis-topologies up --stack {stack} {shlex.join(options)}` undoes it" if options else ""
+    return advised("Your change stays stored", Remedy.UP(stack, *options, when="to undo it")) if options else ""
 
 
 @contextmanager
@@ -33,5 +33,5 @@ def with_advice(advice: str) -> Iterator[None]:
         yield
     except (CheckFailed, InvalidInput, Unreachable) as error:
         if advice:
-            error.args = (f"{error}\n{advice}",)
+            error.add("\n", advice)
         raise

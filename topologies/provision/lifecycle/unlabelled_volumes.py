@@ -11,6 +11,7 @@ import docker
 
 from topologies.errors import CheckFailed
 from topologies.hosts.labelled_stacks import OWNER
+from topologies.next_steps import Remedy
 
 
 def unlabelled_volumes(client: docker.DockerClient, stack: str) -> list[str]:
@@ -24,13 +25,14 @@ def unlabelled_volumes(client: docker.DockerClient, stack: str) -> list[str]:
 def require_none_left(engines: Sequence[Any], stacks: Iterable[str]) -> None:
     """Raise CheckFailed if such volumes have outlived the deletion of these stacks' data."""
     commands = [
-        f"`docker -H {client.api.address} volume rm {' '.join(names)}`"
+        Remedy.DELETE_VOLUMES(client.api.address, *names)
         for stack in stacks
         for client in engines
         if (names := unlabelled_volumes(client, stack))
     ]
     if commands:
         raise CheckFailed(
-            "the stack is down, but volumes of its nodes were not deleted, because they lack its labels. The next `up` would use "
-            f"their data again. To delete them, run {' and '.join(commands)}"
+            "the stack is down, but volumes of its nodes were not deleted, because they lack its labels. The next `up` would "
+            "use their data again",
+            *commands,
         )

@@ -4,14 +4,16 @@ import logging
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import IO, Any
 from urllib.parse import quote
 
 from topologies.errors import CheckFailed, ExitCode, Unreachable
 from topologies.hosts.direct_addresses import fastest_connection
 from topologies.monitoring.shared_container import page_directions
+from topologies.next_steps import Advice, advised
 from topologies.progress import Report
-from topologies.provision.lifecycle.update_failure import Complaint, failure_of
+from topologies.provision.lifecycle.update_failure import SOLVED, Complaint, failure_of
 from topologies.pulumi_cli.events import Event, followed, parse_event
 from topologies.pulumi_cli.failure_log import combined, failure_log
 from topologies.pulumi_cli.provider_errors import provider_message
@@ -59,7 +61,7 @@ NEXT_COMMANDS = {"with password": "connection --url", "open a client": "cli", "s
 
 
 def run_update(
-    home: PulumiStack, arguments: Sequence[str], report: Report, again: str, variables: Mapping[str, str] | None = None
+    home: PulumiStack, arguments: Sequence[str], report: Report, again: Advice, variables: Mapping[str, str] | None = None
 ) -> int:
     """Run `up`, `preview`, `destroy` or `refresh` without questions; returns OK or INTERRUPTED. Warnings go to stderr.
 
@@ -81,7 +83,7 @@ def run_update(
 
 
 def run_with_pulumi_output(
-    home: PulumiStack, arguments: Sequence[str], again: str, variables: Mapping[str, str] | None = None
+    home: PulumiStack, arguments: Sequence[str], again: Advice, variables: Mapping[str, str] | None = None
 ) -> int:
     """Like `run_update`, but Pulumi shows its own output, and may ask questions."""
     with failure_log() as failures:
@@ -91,7 +93,7 @@ def run_with_pulumi_output(
         if recorded := failures.read():
             raise combined(recorded)
     kind = Unreachable if code == ExitCode.UNREACHABLE else CheckFailed
-    raise kind(f"Pulumi has stopped, for the reason above. When that is solved, {again} continues")
+    raise kind(advised("Pulumi has stopped, for the reason above", replace(again, when=SOLVED)))
 
 
 def _warn(text: str) -> None:

@@ -17,6 +17,7 @@ from topologies.health.lost_shards import lost_shards, nodes_without_volume
 from topologies.health.observation import Observation, look
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.volume_files import any_image, read_file
+from topologies.next_steps import Remedy, advised
 from topologies.plan import outputs
 from topologies.plan.config_files import CA_FILE
 from topologies.plan.nodes import Plan, PlannedNode
@@ -139,9 +140,8 @@ def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> 
     if not observation.answering:
         silent = f"no server answers ({observation.nodes[0].problem})"
         if change.leaving:
-            problem = (
-                f"{silent}, so it is not known whether nodes can leave; "
-                "undo the change and start the servers with `redis-topologies up`"
+            problem = advised(
+                f"{silent}, so it is not known whether nodes can leave", Remedy.UP(plan.stack, first="undo the change")
             )
             return ChangePreview(lines, (problem,))
         return ChangePreview((*lines, f"what moves is not known yet, because {silent}"))

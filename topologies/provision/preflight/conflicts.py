@@ -8,6 +8,7 @@ from ipaddress import IPv4Network
 
 from topologies.backup.docker_objects import agent_container, file_server_container
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
+from topologies.next_steps import Remedy, advised
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
@@ -72,10 +73,12 @@ def _foreign_objects(plan: Plan, state: EngineState) -> Iterator[str]:
         adopt = (
             f'If only its data is left, data={{"adopt_owner": "{owner}"}} adopts that'
             if plan.resource_prefix
-            else f"Only if that state is lost, adopt the stack. Unless you have its passphrase, {adoption_cost(plan.stack)}: "
-            f"`redis-topologies up --stack {plan.stack} --set owner={owner}`"
+            else advised(
+                f"Only if that state is lost, adopt the stack. Unless you have its passphrase, {adoption_cost(plan.stack)}",
+                Remedy.UP(plan.stack, "--set", f"owner={owner}", when="to adopt it"),
+            )
         )
-        yield f"{of_other_state(plan.stack, owner)}.\n    For a second stack, choose another name.\n    {adopt}"
+        yield advised(f"{of_other_state(plan.stack, owner)}.\n    For a second stack, choose another name.\n    ", adopt)
 
 
 def _addresses(plan: Plan, state: EngineState) -> Iterator[str]:
@@ -134,11 +137,10 @@ def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
         return
     without = [state.docker_host for state in states if not state.swarm]
     if any(state.lacks_leader for state in states):
-        yield f"{NO_LEADER}; `redis-topologies hosts check --stack {plan.stack}` tells more"
+        yield advised(NO_LEADER, Remedy.CHECK_HOSTS(plan.stack))
     elif without or len({state.swarm for state in states}) > 1:
         what = f"{', '.join(without)} manage{'s' * (len(without) == 1)} none" if without else "they manage different ones"
-        join = f"`redis-topologies hosts join --stack {plan.stack}`"
-        yield f"the hosts need a common swarm for their network, but {what}; run {join}"
+        yield advised(f"the hosts need a common swarm for their network, but {what}", Remedy.JOIN_HOSTS(plan.stack))
 
 
 def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
@@ -146,9 +148,10 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
     planned = {node.container: node.name for node in plan.nodes}
     network = next((one for one in state.networks if one.name == plan.network), None)
     if network and plan.subnet not in network.subnets and own_containers(plan, state):
-        yield (
+        yield advised(
             f"network.subnet is {plan.subnet}, but the nodes of stack {plan.stack} run in {', '.join(network.subnets)} and keep "
-            f"their addresses; set it back, or run `redis-topologies down --stack {plan.stack}` first, which keeps the data"
+            "their addresses; set it back",
+            Remedy.DOWN(plan.stack, when="to change it and keep the data", then="`up`"),
         )
     for found in own_containers(plan, state):
         if found.name in planned and TEMPORARY_REPLICA in found.labels:
@@ -168,10 +171,10 @@ def _inside_ports(plan: Plan, state: EngineState) -> Iterator[str]:
     """Refuse to change the listening ports of existing nodes: all nodes must derive each other's ports by the same rule."""
     planned = {node.container: node.labels.get(PORT_LABEL) for node in plan.nodes}
     if any(found.labels.get(PORT_LABEL) != planned[found.name] for found in own_containers(plan, state) if found.name in planned):
-        yield (
-            f"network.announce, and with it network.port_base, decide on which ports the nodes of stack {plan.stack} listen, and "
-            f"these cannot change while it is up; set it back, or run `redis-topologies down --stack {plan.stack}` first, which "
-            "keeps the data"
+        yield advised(
+            f"network.announce, and with it network.port_base, decide on which ports the nodes of stack {plan.stack} listen, "
+            "and these cannot change while it is up; set it back",
+            Remedy.DOWN(plan.stack, when="to change it and keep the data", then="`up`"),
         )
 
 
@@ -205,18 +208,18 @@ def _kept_data(plan: Plan, state: EngineState) -> Iterator[str]:
         and volume.name.removesuffix("-data") not in existing
         and volume.identity
     )
-    choices = (
-        "change the spec to fit, or use another stack name, or delete the data: "
-        f"`redis-topologies down --stack {plan.stack} --data delete`"
+    choices = advised(
+        "change the spec to fit, or use another stack name", Remedy.DELETE_DATA(plan.stack, when="if nobody needs it")
     )
     is_up = any(found.labels.get(f"{LABEL_PREFIX}.shard", "0") != "0" for found in own_containers(plan, state))
     misfits = [_unreadable, of_more_databases] if is_up else [_of_another_shape, _unreadable, of_more_databases]
     for reason in sorted({reason for volume in kept for misfit in misfits for reason in misfit(plan, volume)}):
-        yield f"kept data of stack {plan.stack} does not fit: {reason}; {choices}"
+        yield advised(f"kept data of stack {plan.stack} does not fit: {reason}; ", choices)
     if orphans and not is_up:
-        yield (
+        yield advised(
             f"kept data of stack {plan.stack} does not fit: {', '.join(orphans)} belong to it and may hold the newest data, but "
-            f"the spec has no node for them; {choices}"
+            "the spec has no node for them; ",
+            choices,
         )
 
 
@@ -259,9 +262,9 @@ def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
     for volume in known:
         if nodes[volume.name].container in stopped:
             for reason in of_more_databases(plan, volume):
-                yield (
-                    f"{nodes[volume.name].name} is stopped, so it cannot say which of its databases hold keys: {reason}; "
-                    f"start it first (`docker start {nodes[volume.name].container}`)"
+                yield advised(
+                    f"{nodes[volume.name].name} is stopped, so it cannot say which of its databases hold keys: {reason}",
+                    Remedy.DOCKER(None, "start", nodes[volume.name].container, then="this command again"),
                 )
     reasons = {nodes[volume.name].name: reason for volume in known for reason in _unreadable(plan, volume)}
     if not reasons:
@@ -270,7 +273,20 @@ def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
     for reason in sorted(set(reasons.values())):
         yield f"the data of {', '.join(name for name, why in reasons.items() if why == reason)} would be lost: {reason}"
     if len(lost) == len(known) or any(node.container in state.primaries for node in lost):
-        yield "an older engine cannot take over: restore the former engine in the spec, or load a backup into a new stack"
+        yield advised(
+            "an older engine cannot take over: put the former engine back into the spec",
+            Remedy.MIGRATE(
+                f"{plan.stack}-2",
+                "--from",
+                f"stack:{plan.stack}",
+                when="to move the data to the older engine",
+                first=f"bring up a stack {plan.stack}-2 with that engine",
+            ),
+        )
     else:
-        commands = "; ".join(f"docker rm -f {node.container} && docker volume rm {node.volume}" for node in lost)
-        yield f"the other nodes can still go back. Delete these replicas first: {commands}"
+        removal = Remedy.DOCKER(None, "rm", "--force", *(node.container for node in lost), when="to delete these replicas first")
+        yield advised(
+            "the other nodes can still go back",
+            removal,
+            Remedy.DELETE_VOLUMES(None, *(node.volume for node in lost), when="after that", gives_up="their copies"),
+        )

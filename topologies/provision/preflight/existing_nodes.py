@@ -6,6 +6,7 @@ from ipaddress import IPv4Network
 from typing import Any
 
 from topologies.hosts.engine_state import EngineState, FoundContainer, stack_of
+from topologies.next_steps import Remedy, advised
 from topologies.plan import outputs
 from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA, Plan, PlannedNode, tls_port_offset
@@ -58,7 +59,7 @@ def renamed_nodes(plan: Plan, state: EngineState) -> Iterator[str]:
     for found in own_containers(plan, state):
         node = found.labels.get(f"{LABEL_PREFIX}.node")
         if node and found.name != (name := f"redis-{plan.stack}-{node}"):
-            yield f"{name} was renamed to {found.name}; `redis-topologies up --stack {plan.stack}` gives it its name back"
+            yield advised(f"{name} was renamed to {found.name}", Remedy.UP(plan.stack, when="to give it its name back"))
 
 
 def present_endpoints(plan: Plan, state: EngineState) -> dict[str, dict[str, Any]]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from topologies.errors import CheckFailed
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume, stack_of
+from topologies.next_steps import Remedy, advised
 from topologies.plan.nodes import LABEL_PREFIX, PLACES_LABEL, TEMPORARY_REPLICA, node_name, read_places
 from topologies.plan.placement import Place, place_nodes
 from topologies.spec.fields.stack import Spec
@@ -111,23 +112,24 @@ def placement(
 
 
 def _left_data(stack: str, host: str) -> str:
-    return (
-        f"host {host} has data of nodes that do not run, and none moves without a running copy of its data: let {host} have "
-        f"nodes again, run `redis-topologies up --stack {stack}`, then `redis-topologies hosts drain {host} --stack {stack}`"
+    return advised(
+        f"host {host} has data of nodes that do not run, and none moves without a running copy of its data",
+        Remedy.UP(stack, first=f"let {host} have nodes again"),
+        Remedy.DRAIN_HOST(stack, host, when="after that"),
     )
 
 
 def _problems(spec: Spec, stack: str, moved: Mapping[Place, str], away: Sequence[str]) -> Iterator[str]:
     if away:
-        yield (
-            f"nodes join, leave and move only while all hosts answer; undo that change, or wait for {' and '.join(away)}. If the "
-            f"machine is lost for good: `redis-topologies hosts forget {away[0]} --stack {stack}`"
+        yield advised(
+            f"nodes join, leave and move only while all hosts answer; undo that change, or wait for {' and '.join(away)}",
+            Remedy.FORGET_HOST(stack, away[0], when="if the machine is lost for good"),
         )
     for host in sorted({host for host in moved.values() if host not in spec.hosts}):
-        yield (
-            f"host {host} is not in the spec any more and still has nodes: put it back, then run "
-            f"`redis-topologies hosts drain {host} --stack {stack}`, or "
-            f"`redis-topologies hosts forget {host} --stack {stack}` if the machine is lost for good"
+        yield advised(
+            f"host {host} is not in the spec any more and still has nodes",
+            Remedy.DRAIN_HOST(stack, host, first="put it back"),
+            Remedy.FORGET_HOST(stack, host, when="if the machine is lost for good", first="put it back"),
         )
     if any(shard for shard, _ in moved) and not spec.replica_count:
         yield "nodes without a replica cannot move to another host, because their data would stay behind; add a replica first"

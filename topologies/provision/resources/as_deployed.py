@@ -3,6 +3,7 @@
 import json
 
 from topologies.errors import CheckFailed
+from topologies.next_steps import Remedy
 from topologies.provision.resources.running_program import running_home
 from topologies.pulumi_cli.state_file import revealed
 from topologies.security.rotation_phases import config_key
@@ -34,6 +35,6 @@ def receivers_as_deployed(stack: str) -> MonitoringSettings:
     """Read the deployed alert receivers from the registration, because the deployed spec masks secrets. Raises CheckFailed."""
     inputs = revealed(inputs_of(own_resources(running_home().state, stack), MONITORING_TYPE))
     if not inputs:
-        raise CheckFailed(f"the last `up` of stack {stack} did not finish; run `redis-topologies up --stack {stack}` first")
+        raise CheckFailed(f"the last `up` of stack {stack} did not finish", Remedy.UP(stack, then="this command again"))
     registered = json.loads(inputs["registration"])
     return MonitoringSettings.model_validate({"alertmanager": registered["receivers"], "heartbeat": registered.get("heartbeat")})

@@ -11,6 +11,7 @@ import pulumi
 
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.hosts.state_guard import StateGuard
+from topologies.next_steps import advised
 from topologies.provision.resources.as_deployed import settings_as_deployed
 from topologies.provision.resources.running_program import running_home
 from topologies.provision.resources.topology import TopologyArgs
@@ -107,8 +108,11 @@ def _require_same_stack(home: PulumiStack, args: TopologyArgs, settings: Setting
         raise InvalidInput(reason)
     if (record.engines == (LOCAL_HOST,)) == bool(args.plan.spec.hosts):
         raise InvalidInput(
-            f"stack {stack} cannot change between one Docker engine and several hosts: it would start without the data that "
-            f"it has kept. Set `hosts` back, or leave that data behind: {kept.removal_command(stack)} --stack {stack}"
+            advised(
+                f"stack {stack} cannot change between one Docker engine and several hosts: it would start without the data that "
+                "it has kept. Set `hosts` back",
+                kept.removal(stack, stack, when="to leave that data behind"),
+            )
         )
 
 
@@ -121,6 +125,5 @@ def _secrets(home: PulumiStack, stack: str, record: kept.Kept) -> dict[str, Any]
         return kept.decrypt(home, record)
     except ToolkitError as error:
         raise Unreachable(
-            f"the passwords of the kept data of stack {stack} cannot be decrypted: {error}. To go on with new passwords: "
-            f"{kept.removal_command(stack)} --stack {home.name}"
+            f"the passwords of the kept data of stack {stack} cannot be decrypted: ", error, kept.removal(stack, home.name)
         ) from None

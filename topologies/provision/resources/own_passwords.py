@@ -13,6 +13,7 @@ from typing import Any
 import pulumi
 
 from topologies.errors import InvalidInput
+from topologies.next_steps import Message, Remedy, advised
 from topologies.provision.resources.running_program import running_home
 from topologies.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.spec.durations import seconds_of
@@ -106,41 +107,41 @@ def _password(stack: str, user: str, source: PasswordSource, argument: pulumi.In
 
 
 def _read(source: PasswordSource, subject: str, stack: str) -> str:
-    up = f"`redis-topologies up --stack {stack}`"
+    def corrected(error: str, first: str) -> Message:
+        return advised(f"{subject}, which {error}", Remedy.UP(stack, first=first))
+
     if source.file:
         try:
             return read_user_text(Path(source.file).expanduser())
         except OSError as error:
-            raise _Missing(
-                f"{subject}, which cannot be read ({error.strerror}); write the password there, and run {up}"
-            ) from None
+            raise _Missing(corrected(f"cannot be read ({error.strerror})", "write the password there")) from None
         except UnicodeDecodeError:
-            raise InvalidInput(f"{subject}, which is not text; save it as UTF-8, and run {up}") from None
+            raise InvalidInput(corrected("is not text", "save it as UTF-8")) from None
     if source.env:
         if source.env not in os.environ:
-            raise _Missing(f"{subject}, which is not set; export it, and run {up}")
+            raise _Missing(corrected("is not set", "export it"))
         return os.environ[source.env]
     key = str(source.config)
-    command = f"`redis-topologies pulumi config set --secret {key} --stack {pulumi.get_stack()}`"
+    command = Remedy.PULUMI(pulumi.get_stack(), "config", "set", "--secret", key)
     if (value := pulumi.runtime.config.get_config(key)) is None:
-        raise _Missing(f"{subject}, which is not set; run {command}")
+        raise _Missing(advised(f"{subject}, which is not set", command))
     if not pulumi.runtime.config.is_config_secret(key):
-        raise InvalidInput(f"{subject}, which is stored unencrypted; run {command}")
+        raise InvalidInput(advised(f"{subject}, which is stored unencrypted", command))
     return str(value)
 
 
 def _checked(value: object, subject: str, stack: str) -> str:
     """The password without the line break at its end. Spaces are part of it."""
-    again = f"correct it, and run `redis-topologies up --stack {stack}`"
+    again = Remedy.UP(stack, first="correct it")
     if not isinstance(value, str):
-        raise InvalidInput(f"{subject}, which is not text; {again}")
+        raise InvalidInput(advised(f"{subject}, which is not text", again))
     password = value.rstrip("\r\n")
     if not password.strip():
-        raise _Missing(f"{subject}, which is empty; {again}")
+        raise _Missing(advised(f"{subject}, which is empty", again))
     if not password.isprintable():
-        raise InvalidInput(f"{subject}, which has several lines or a character that cannot be printed; {again}")
+        raise InvalidInput(advised(f"{subject}, which has several lines or a character that cannot be printed", again))
     if len(password) > LONGEST:
-        raise InvalidInput(f"{subject}, which has more than {LONGEST} characters; {again}")
+        raise InvalidInput(advised(f"{subject}, which has more than {LONGEST} characters", again))
     if len(password) < SHORTEST_WITHOUT_WARNING:
         pulumi.log.warn(f"{subject}, and has fewer than {SHORTEST_WITHOUT_WARNING} characters: it may be found by trying")
     return password
