@@ -8,6 +8,7 @@ from topologies.plan.addresses import addressing_of
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates
 from topologies.plan.memory import SENTINEL_CLIENT_BUFFERS, client_limits
 from topologies.plan.nodes import Kind, Plan, PlannedNode, tls_port_offset
+from topologies.plan.other_hosts import host_variables
 from topologies.plan.redis_conf_parameters import data_node_parameters, sentinel_parameters, tls_parameters
 from topologies.security.acl_rules import data_node_rules, sentinel_rules
 from topologies.security.password_generations import password_hash
@@ -106,8 +107,9 @@ def _acl_files(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Map
 
 _UPDATE_EARLIER_SUPERVISOR = (
     '[ -z "${server:-}" ] || [ -n "${RUN:-}" ] || { . "$scripts/earlier_release.sh" && take_over_supervisor; }\n'
+    '[ -z "${stopping:-}" ] || [ ! -e "${RUN:-}/outdated" ] || . "$scripts/load.sh"\n'
 )
-"""A running supervisor reads no file but node.env again. This line gives one of an earlier release the current functions."""
+"""A running supervisor reads no file but node.env again. These lines give one of an earlier release the current functions."""
 
 
 def _node_env(plan: Plan, node: PlannedNode) -> str:
@@ -141,6 +143,7 @@ def _node_env(plan: Plan, node: PlannedNode) -> str:
         "FAILOVER_BOUND_SECONDS": failover_bound_seconds(spec),
         "FAILOVER_ON_CRASH": "yes" if node.kind == "data" and policy_of(spec).fails_over_at_once else "no",
         "CORE_DUMPS": "yes" if spec.limits.core_dumps else "no",
+        **host_variables(plan, node),
     }
     return "".join(f"{name}='{value}'\n" for name, value in values.items()) + _UPDATE_EARLIER_SUPERVISOR
 
