@@ -15,9 +15,9 @@ from bench.pulumi_stack import UP, pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
 from topologies.converge.converge import converge
 from topologies.errors import CheckFailed
+from topologies.health.diagnosis import verdict
 from topologies.health.observation import observe
 from topologies.health.problem_types import StackState
-from topologies.health.verdict import verdict
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
 from topologies.pulumi_cli.backend import local_backend

@@ -252,7 +252,7 @@ def obstacle(new: Observation, old: Observation, both: TwoPrimaries) -> str | No
     if unsettled:
         return advised(f"stack {unsettled} has no primary, or several", Remedy.STATUS(unsettled))
     if not (new.is_standby or old.is_standby or both.latest == new.stack) and any(node.keys for node in old.nodes):
-        return advised(both.text, *both.advice)
+        return both.message
     return None
 
 

@@ -339,7 +339,7 @@ def _restored(props: dict[str, Any]) -> str:
 def _has_problems(props: dict[str, Any]) -> bool:
     """Whether something is wrong with the running stack, which an update has to repair even if nothing else changes."""
     from topologies.converge.standby_links import has_outdated_link  # noqa: PLC0415
-    from topologies.health.examination import needs_convergence  # noqa: PLC0415
+    from topologies.health.gather import needs_convergence  # noqa: PLC0415
 
     access = _access(props)
     return needs_convergence(access) or has_outdated_link(access)

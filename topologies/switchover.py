@@ -8,16 +8,16 @@ is confirmed. In a cluster the server does this itself (CLUSTER FAILOVER), but i
 import logging
 import math
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
-from types import MappingProxyType
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, replace
 
 from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.health.cluster_problems import can_elect
+from topologies.health.copies import describe_stale, newest_first
 from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, declared_min_replicas, look
+from topologies.health.preconditions import require_promoter, sentinels_that_know
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.health.slots import cluster_slots
 from topologies.next_steps import Remedy
@@ -29,10 +29,8 @@ from topologies.servers.replies import role as parse_role
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.waiting import Wait, wait_until
 
-if TYPE_CHECKING:
-    from topologies.health.stored_copies import StaleCopy
-
 POLL_SECONDS = 0.004
+KEEP_UP_SECONDS = 2.0
 CATCH_UP_SECONDS = 5.0
 GOOD_MOMENT_SECONDS = 4.0
 GOOD_AGE_MS = range(560, 680)
@@ -52,6 +50,7 @@ class Switch:
 
     `named`: the user chose `to`. Otherwise sentinels may choose another replica that is in sync.
     `stale`: `to` has not been in sync since its start. It counts as named, because sentinels would not choose it.
+    `successors`: the replicas of which one becomes primary. Writes are paused for these alone.
     """
 
     shard: int
@@ -59,7 +58,8 @@ class Switch:
     to: NodeEntry
     takeover: bool
     named: bool = False
-    stale: "StaleCopy | None" = None
+    stale: bool = False
+    successors: tuple[NodeEntry, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,6 @@ def decide(
     shard: int | None,
     to: str | None,
     takeover: bool,
-    stale: Mapping[str, "StaleCopy"] = MappingProxyType({}),
 ) -> Switch:
     """Choose the shard and the replica to promote; raises UsageError, InvalidInput or CheckFailed when there is none."""
     observation.require_no_standby("a switchover")
@@ -93,10 +92,11 @@ def decide(
         raise UsageError(f"stack {inventory.stack} has no shard {shard}; its shards are {', '.join(map(str, inventory.shards))}")
     found = live_shards(observation, inventory)[shard]
     members = [inventory.node(name) for name in found.nodes]
-    if len(found.primaries) > 1:
-        names = ", ".join(found.primaries)
-        raise CheckFailed(f"shard {shard} has several primaries ({names})", Remedy.STATUS(inventory.stack))
-    old = inventory.node(found.primary) if found.primary else None
+    # To its cluster, a blank node is a primary. So is that of an emptied shard, which can still hand over.
+    primaries = [name for name in found.primaries if not (takeover and observation.of(name).is_blank)]
+    if len(primaries) > 1:
+        raise CheckFailed(f"shard {shard} has several primaries ({', '.join(primaries)})", Remedy.STATUS(inventory.stack))
+    old = inventory.node(primaries[0]) if primaries else None
     if old is not None and inventory.topology == "replication" and observation.of(old.name).unconfirmed and not takeover:
         raise CheckFailed(
             f"{old.name} is primary, but takes no writes yet", Remedy.UP(inventory.stack, then="this command again")
@@ -110,14 +110,13 @@ def decide(
             Remedy.TAKEOVER(inventory.stack, *which, when="to promote a replica all the same"),
         )
     candidates = [node for node in members if node != old and _fit(observation.of(node.name), old, takeover)]
-    if target is not None:
-        if target not in candidates:
-            raise CheckFailed(f"{target.name} cannot take over shard {shard}: {_unfit(observation.of(target.name), old)}")
-        return Switch(shard, old, target, takeover, named=True, stale=stale.get(target.name))
+    if target is not None and target not in candidates:
+        raise CheckFailed(f"{target.name} cannot take over shard {shard}: {_unfit(observation.of(target.name), old)}")
     if not candidates:
         raise CheckFailed(f"shard {shard} has no replica that could take over", Remedy.STATUS(inventory.stack))
-    best = max(candidates, key=lambda node: _freshness(observation.of(node.name), stale.get(node.name)))
-    return Switch(shard, old, best, takeover, named=best.name in stale, stale=stale.get(best.name))
+    best = observation.of(target.name) if target else newest_first(observation.of(node.name) for node in candidates)[0]
+    require_promoter(observation, inventory, best.name)
+    return Switch(shard, old, inventory.node(best.name), takeover, named=target is not None or best.is_stale, stale=best.is_stale)
 
 
 def describe(switch: Switch, topology: Topology) -> str:
@@ -125,13 +124,6 @@ def describe(switch: Switch, topology: Topology) -> str:
     by_sentinels = topology == "sentinel" and not switch.named
     successor = "the replica that the sentinels choose" if by_sentinels else switch.to.name
     return f"shard {switch.shard}: {switch.old.name if switch.old else 'nobody'} -> {successor}"
-
-
-def _freshness(state: NodeState, stale: "StaleCopy | None") -> tuple[bool, bool, int]:
-    """Replicas that were in sync rank first, by offset; then stale ones with keys, by the time of their files."""
-    if stale:
-        return False, stale.keys > 0, stale.written_at
-    return True, True, state.replication.offset if state.replication else -1
 
 
 def _fit(state: NodeState, old: NodeEntry | None, takeover: bool) -> bool:
@@ -164,25 +156,59 @@ def switchover(
     inventory = access.inventory
     with Fleet(access) as fleet:
         observation = look(fleet, inventory)
-        switch = decide(inventory, observation, shard, to, takeover, _stale_copies(observation, inventory) if takeover else {})
+        if takeover:
+            from topologies.health.gather import with_volumes  # noqa: PLC0415 - it needs Docker's library, which a spreader lacks
+
+            observation = with_volumes(observation, inventory)
+        switch = decide(inventory, observation, shard, to, takeover)
         if not takeover and _outwait_elections(fleet, inventory, observation, switch.shard, report):
-            switch = decide(inventory, look(fleet, inventory), shard, to, takeover)
+            switch = decide(inventory, observation := look(fleet, inventory), shard, to, takeover)
+        switch = _with_successors(fleet, inventory, observation, switch)
         for node in (switch.old, switch.to):
             if node is not None:
                 fleet.links[node.name].ensure_ours()
         report(describe(switch, inventory.topology))
         if switch.stale:
-            report(f"{switch.stale.describe(observation.at)}. Later writes will not be served")
+            report(f"{describe_stale(observation.of(switch.to.name), observation.at)}. Later writes will not be served")
         began = time.monotonic()
-        promote = {"cluster": _promote_in_cluster, "sentinel": _promote_by_sentinel, "replication": _promote_directly}
-        new = promote[inventory.topology](fleet, inventory, switch)
+        if inventory.cluster:
+            new = _promote_in_cluster(fleet, inventory, switch)
+        elif sentinels_that_know(observation, inventory, switch.to.name):
+            new = _promote_by_sentinel(fleet, inventory, switch)
+        else:
+            _stop_watching(fleet, observation, inventory)
+            new = _promote_directly(fleet, inventory, switch)
         return Switched(switch.shard, switch.old.name if switch.old else None, new.name, time.monotonic() - began)
 
 
-def _stale_copies(observation: Observation, inventory: Inventory) -> Mapping[str, "StaleCopy"]:
-    from topologies.health.stored_copies import stale_copies  # noqa: PLC0415 - it needs Docker's library, which a spreader lacks
+def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observation, switch: Switch) -> Switch:
+    """Find the replicas that may be promoted. This happens while writes continue, so that no client waits for a silent one.
 
-    return stale_copies(observation, inventory)
+    If a replica does not keep up, the successor is named, and the sentinels cannot choose that replica.
+    """
+    replicas = [name for name in live_shards(observation, inventory)[switch.shard].replicas if observation.of(name).reachable]
+    if switch.old is None or switch.takeover:
+        return replace(switch, successors=tuple(map(inventory.node, replicas)))
+    old, wait = switch.old, Wait("the replicas to keep up", KEEP_UP_SECONDS, POLL_SECONDS)
+    goal = parse_role(fleet.links[old.name].ask("ROLE")).offset
+    asked = [switch.to.name] if switch.named else [name for name in replicas if not _unfit(observation.of(name), old)]
+    behind = list(map(inventory.node, asked))
+    while (behind := [node for node in behind if (role := _role(fleet, node)) is None or role.offset < goal]) and wait.pause():
+        pass
+    if not (able := [node for node in map(inventory.node, asked) if node not in behind]):
+        reason = f"{' and '.join(asked)} cannot keep up with {old.name}, so nothing was changed"
+        raise CheckFailed(reason, Remedy.STATUS(inventory.stack))
+    if len(able) == inventory.replicas and not switch.named:
+        return replace(switch, successors=tuple(able))
+    to = switch.to if switch.to in able else able[0]
+    return replace(switch, to=to, named=True, successors=(to,))
+
+
+def _stop_watching(fleet: Fleet, observation: Observation, inventory: Inventory) -> None:
+    """Sentinels that do not know the successor could promote another node. `up` lets them watch again."""
+    for node in observation.nodes:
+        if node.sentinel and node.sentinel.watched and inventory.sentinel:
+            fleet.links[node.name].ask("SENTINEL", "REMOVE", inventory.sentinel.service)
 
 
 def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observation, shard: int, report: Report) -> bool:
@@ -282,7 +308,7 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         raise InvalidInput(f"the inventory of stack {inventory.stack} has no sentinel settings")
     link = fleet.links[switch.to.name]
     old, planned = switch.old, not switch.takeover
-    others = [node for node in inventory.data_nodes if node != old]
+    others = switch.successors
 
     def has_new_primary() -> bool:
         return any(_is_primary(fleet, node) for node in others)
@@ -296,7 +322,7 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         if old is not None and planned:
             _await_good_moment(fleet, asked[:1], settings.service)
             _pause_writes(fleet, old, int(CONFIRM_SECONDS * 1000))
-            _await_in_sync(fleet, old, [node for node in others if _follows(fleet, node, old)])
+            _await_in_sync(fleet, old, others)
         if old is None:
             _fail_over_without_primary(fleet, settings, asked, has_new_primary)
         else:
@@ -311,7 +337,7 @@ def _promote_by_sentinel(fleet: Fleet, inventory: Inventory, switch: Switch) -> 
         if old is not None and planned:
             _resume_writes(fleet, old)
         if switch.named:
-            is_still_stale = switch.stale is not None and not _is_primary(fleet, switch.to)
+            is_still_stale = switch.stale and not _is_primary(fleet, switch.to)
             link.ask("CONFIG", "SET", "replica-priority", BARRED if is_still_stale else ORDINARY)
 
 

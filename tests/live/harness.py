@@ -27,9 +27,9 @@ from toolchain.images import images_of
 from topologies.backup.docker_objects import LABEL as BACKUP
 from topologies.backup.docker_objects import archive_volume, home_volume, repository_volume
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
+from topologies.health.diagnosis import verdict
 from topologies.health.observation import observe
 from topologies.health.problem_types import StackState
-from topologies.health.verdict import verdict
 from topologies.hosts import owned_objects
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.provide import provide_image

@@ -10,7 +10,7 @@ from redis.crc import key_slot
 from tests.live.harness import Stack
 from tests.waiting import wait_until
 from topologies.health.observation import observe
-from topologies.health.stored_copies import list_kept_files
+from topologies.hosts.kept_files import list_kept_files
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.unpack import unpack_files
 from topologies.servers.node_connections import Fleet, Refused

@@ -113,6 +113,11 @@ def _remember(context: Any, option: Any, value: str | None) -> None:
         _locating_options.extend((option.opts[0], value))
 
 
+def locating_options() -> tuple[str, ...]:
+    """The options that an advised command needs to find the stack of the running one."""
+    return tuple(_locating_options)
+
+
 def advice_as_json(advice: Iterable[Advice]) -> list[dict[str, Any]]:
     """The list `advice` of --json, for the stack that this command works on."""
     return next_steps.as_json(advice, _locating_options)

@@ -12,7 +12,7 @@ from topologies.errors import ExitCode, InvalidInput, UsageError
 from topologies.health.certificates import day
 from topologies.monitoring.alerts import ALERTS
 from topologies.monitoring.notifications import TEST_SECONDS, Notifications, RaisedAlert, State
-from topologies.monitoring.problems import describe_silence, undelivered
+from topologies.monitoring.stack_facts import describe_silence, undelivered
 from topologies.next_steps import Remedy, advised
 from topologies.plural import plural
 from topologies.spec.durations import parse_duration, words_of

@@ -92,7 +92,7 @@ def create_command(
     pause = made.pause_seconds or 0
     cut = f"one cut, writes paused for {pause * 1000:.0f} ms" if made.consistent else f"skew {made.skew_seconds:.2f} s"
     make_console().print(
-        f"backup {made.id}: {plural(len(made.shards), 'shard')}, about {made.keys:,} keys, {format_bytes(made.bytes)} in "
+        f"backup {made.id}: {plural(len(made.shards), 'shard')}, about {plural(made.keys, 'key')}, {format_bytes(made.bytes)} in "
         f"{made.ended - made.began:.1f} s, {cut}",
     )
 

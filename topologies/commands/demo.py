@@ -11,6 +11,7 @@ from topologies.drills.definition import find
 from topologies.drills.run_drills import run_unlocked
 from topologies.drills.runner import DrillRequest, create_folder
 from topologies.errors import ExitCode
+from topologies.plural import plural
 from topologies.testing.start import sandbox
 
 
@@ -24,7 +25,7 @@ def main(
     create_folder(report)
     console.print(f"starting a {topology} in Docker")
     with sandbox(topology) as stack:
-        console.print(f"{stack.name} is ready: {len(stack.access.inventory.nodes)} nodes")
+        console.print(f"{stack.name} is ready: {plural(len(stack.access.inventory.nodes), 'node')}")
         request = DrillRequest(find("crash-process"), report, seed=new_seed(), check_roles=False)
         journal = run_unlocked(stack.access, request, console.print)
     if as_json:

@@ -1,6 +1,7 @@
 """Compares the live servers and containers of a stack with its spec, and changes nothing. Exits with 10 when they differ."""
 
-from dataclasses import replace
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass
 
 from rich import box
 from rich.table import Table
@@ -9,23 +10,37 @@ from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.container_drift import container_drift, endpoint_drift
-from topologies.health.drift import Drift, server_drift, shape_drift
-from topologies.health.endpoint_problems import endpoint_problems
-from topologies.health.examination import url_problems
+from topologies.health.diagnosis import diagnose
+from topologies.health.drift import Drift, settings_drift
+from topologies.health.endpoint_problems import misrouted_endpoints
+from topologies.health.facts import Facts
+from topologies.health.gather import with_volumes
 from topologies.health.observation import look
-from topologies.health.verdict import verdict
-from topologies.next_steps import Remedy
+from topologies.next_steps import Advice
+from topologies.plural import plural
 from topologies.servers.node_connections import Fleet
 
-JSON_KEYS = ("node", "what", "declared", "live", "remedy")
+
+@dataclass(frozen=True)
+class Row:
+    node: str
+    what: str
+    declared: str
+    live: str
+    remedy: str
+    is_known: bool
 
 
-def table(found: list[Drift]) -> Table:
+def row_of(drift: Drift, advice: Sequence[Advice]) -> Row:
+    return Row(drift.node, drift.what, drift.declared, drift.live, "; ".join(step.line() for step in advice), drift.is_known)
+
+
+def table(found: list[Row]) -> Table:
     shown = Table(box=box.SIMPLE_HEAD, pad_edge=False)
     for name in ("node", "what", "declared", "live", "what to do"):
         shown.add_column(name, no_wrap=name in ("node", "what"))
-    for drift in found:
-        shown.add_row(drift.node or "(stack)", drift.what, drift.declared, drift.live, drift.remedy)
+    for row in found:
+        shown.add_row(row.node or "(stack)", row.what, row.declared, row.live, row.remedy)
     return shown
 
 
@@ -38,22 +53,24 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     inventory = access.inventory
     with Fleet(access) as fleet:
         seen = look(fleet, inventory)
+        judged = diagnose(Facts(inventory, with_volumes(seen, inventory), misrouted=misrouted_endpoints(access, seen)))
         if not seen.answering:
-            raise Unreachable(f"stack {stack}: {verdict(seen, inventory).reasons[0]}", Remedy.UP(stack))
-        found = [
-            *server_drift(fleet, access, seen),
-            *container_drift(inventory),
-            *endpoint_drift(inventory),
-            *map(shape_drift, (*url_problems(seen, inventory), *endpoint_problems(access, seen))),
-        ]
+            raise Unreachable(f"stack {stack}: ", judged.causes[0].message)
+        drifts = [*settings_drift(fleet, access, seen), *container_drift(inventory), *endpoint_drift(inventory)]
     if problem := agent_problem(inventory):
-        found.append(Drift("", "backup agent", "running", problem))
-    found = [replace(drift, remedy=drift.remedy.format(stack=stack)) for drift in found]
+        drifts.append(Drift("", "backup agent", "running", problem))
+    found = [
+        row_of(Drift("", "shape", "as declared", problem.text), cause.advice or judged.advice[:1])
+        for cause in judged.causes
+        for problem in (*cause.problems, *cause.symptoms)
+        if problem.kind != "host_loss"  # roles belong to the running system
+    ]
+    found += (row_of(drift, drift.advice(stack.name)) for drift in drifts)
     if as_json:
-        print_json({"stack": stack.name, "drift": [{key: getattr(drift, key) for key in JSON_KEYS} for drift in found]})
+        print_json({"stack": stack.name, "drift": list(map(asdict, found))})
     elif found:
         make_console().print(table(found))
-        make_console().print(f"{len(found)} differences")
+        make_console().print(plural(len(found), "difference"))
     else:
-        make_console().print(f"stack {stack} is as declared: {len(inventory.nodes)} nodes")
+        make_console().print(f"stack {stack} is as declared: {plural(len(inventory.nodes), 'node')}")
     return ExitCode.MISSED if found else ExitCode.OK

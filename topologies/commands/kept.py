@@ -14,7 +14,8 @@ from topologies.data.copy.merge import Findings, Key
 from topologies.data.kept_folders import delete_folder, mark_merged, merge_folder
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
 from topologies.health.observation import observe
-from topologies.health.stored_copies import KeptFiles, KeptListing, list_kept_files
+from topologies.health.preconditions import require_primaries
+from topologies.hosts.kept_files import KeptFiles, KeptListing, list_kept_files
 from topologies.hosts.state_guard import current_access
 from topologies.next_steps import Advice, Remedy, advised
 from topologies.plural import plural
@@ -149,7 +150,7 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
             )
         access, observation = other.access, observe(other.access)
         observation.require_no_standby("a merge")
-    observation.require_open("a merge")
+    require_primaries(observation, access.inventory)
     return access
 
 

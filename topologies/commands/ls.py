@@ -9,15 +9,15 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.commands._command import JsonOption, make_console, print_json
-from topologies.commands._status import COLOURS, judge
+from topologies.commands._status import COLOURS
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.observation import look
+from topologies.examination import examine_now
+from topologies.health.diagnosis import diagnose
 from topologies.health.problem_types import StackState
 from topologies.hosts.docker_context import DockerEndpoint, use_endpoint
 from topologies.hosts.engine_affinity import engine_of
 from topologies.hosts.labelled_stacks import LabelledStack, stacks_on_chosen_engine
 from topologies.pulumi_cli.failures import NoStack
-from topologies.servers.node_connections import Fleet
 from topologies.stack.find_project import find_project, project_for_files
 from topologies.stack.other_state import SHARING
 from topologies.stack.program_project import noted_programs
@@ -148,8 +148,7 @@ def row_of(stack: Stack) -> Row:
         access = stack.access()
         inventory, engine = access.inventory, access.inventory.engine
         row = replace(row, topology=inventory.topology, engine=f"{engine.name} {engine.version}", nodes=len(inventory.nodes))
-        with Fleet(access) as fleet:
-            verdict = judge(fleet, access, look(fleet, inventory))
+        verdict = diagnose(examine_now(access))
     except NoStack:
         return row
     except (ToolkitError, DockerException) as error:

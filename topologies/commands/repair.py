@@ -13,11 +13,13 @@ from rich.console import Console
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.reshard import show_progress
 from topologies.errors import ExitCode, ToolkitError
+from topologies.health.copies import describe_stale
+from topologies.health.gather import with_volumes
 from topologies.health.observation import observe
 from topologies.health.problem_types import Problem
-from topologies.health.stored_copies import stale_copies
 from topologies.hosts.state_guard import current_access
 from topologies.monitoring.operations import noted
+from topologies.plural import plural
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR
 
@@ -45,8 +47,9 @@ def main(
     access = current_access(stack)
     console = make_console()
     if accept_loss:
-        for copy in stale_copies(observe(access), access.inventory).values():
-            make_console(stderr=True).print(f"warning: {copy.describe(time.time())}")
+        for node in with_volumes(observe(access), access.inventory).nodes:
+            if node.is_stale and node.keys:
+                make_console(stderr=True).print(f"warning: {describe_stale(node, time.time())}")
     if dry_run:
         assessment = assess(access, accept_loss)
         if as_json:
@@ -96,7 +99,7 @@ def show_result(console: Console, result: RepairResult, path: Path) -> None:
     for line in result.did:
         console.print(f"done: {line}")
     if result.did:
-        console.print(f"{len(result.did)} steps in {result.seconds:.1f} s, recorded in {path}")
+        console.print(f"{plural(len(result.did), 'step')} in {result.seconds:.1f} s, recorded in {path}")
     if not result.left:
         console.print("nothing is wrong any more")
         return

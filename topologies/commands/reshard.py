@@ -253,7 +253,8 @@ def show_progress(console: Console) -> Iterator[tuple[Callable[[str], None], Cal
         def watch(progress: Progress) -> None:
             nonlocal last_printed
             details = (
-                f"{progress.slots:,} of {progress.total_slots:,} slots, {progress.keys:,} keys, {format_bytes(progress.bytes)}"
+                f"{progress.slots:,} of {progress.total_slots:,} slots, {plural(progress.keys, 'key')}, "
+                f"{format_bytes(progress.bytes)}"
             )
             bar.update(task, total=progress.total_slots, completed=progress.slots, details=details)
             if not console.is_terminal and time.monotonic() - last_printed > PRINT_SECONDS:

@@ -34,6 +34,7 @@ from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, Undetermined, UsageError
 from topologies.hosts.state_guard import current_access
+from topologies.plural import plural
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
@@ -161,10 +162,12 @@ def show(done: FileRestoreResult) -> None:
     times = ", ".join(f"{names.get(step, step)} after {seconds:.1f} s" for step, seconds in steps(done).items())
     proof = "no digest was compared"
     if done.comparison:
-        how = "proven by checksums and key counts" if done.by_files else f"{done.comparison.compared:,} keys"
+        how = "proven by checksums and key counts" if done.by_files else plural(done.comparison.compared, "key")
         proof = f"digest as in the catalogue, {how}"
         proof += not_compared(done.comparison.left_out, done.comparison.left_out_fields, done.comparison.left_out_values)
-    make_console().print(f"restored backup {done.backup} into stack {done.stack}: {done.key_count:,} keys, {proof}; {times}")
+    make_console().print(
+        f"restored backup {done.backup} into stack {done.stack}: {plural(done.key_count, 'key')}, {proof}; {times}"
+    )
 
 
 def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: SpecStack, as_json: bool) -> None:
@@ -178,7 +181,8 @@ def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: SpecS
         print_json({"backup": manifest.id, "stack": to.name, "shards": shards, "spec": str(path), "up_seconds": round(took, 3)})
         return
     make_console().print(
-        f"stack {to} is up with {shards} shards and the data of backup {manifest.id} after {took:.1f} s; its spec is {path}",
+        f"stack {to} is up with {plural(shards, 'shard')} and the data of backup {manifest.id} after {took:.1f} s; its spec is "
+        f"{path}",
     )
 
 

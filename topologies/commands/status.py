@@ -21,5 +21,5 @@ def main(
 ) -> ExitCode:
     """Show role, shard, slots, lag, memory, keys, persistence and health of every node, and a verdict."""
     with stack.home.deriving_key() if isinstance(stack, SpecStack) else nullcontext():
-        from topologies.commands._status import show_status  # noqa: PLC0415 - slow, so it loads while the key is derived
+        from topologies.commands._status_run import show_status  # noqa: PLC0415 - slow, so it loads while the key is derived
     return show_status(stack, as_json, watch, interval)

@@ -16,6 +16,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.observation import observe
 from topologies.next_steps import Remedy
+from topologies.plural import plural
 from topologies.stack.inventory import Access
 from topologies.verify.run_checks import CheckResult, Collector, check_stack
 
@@ -37,7 +38,7 @@ def show(console: Console, access: Access, collector: Collector, seconds: float)
     """Print the summary by group, every failure with its reason, and hints about the machine."""
     inventory = access.inventory
     engine = f"{inventory.engine.name} {inventory.engine.version}"
-    table = Table(title=f"{inventory.stack}: {inventory.topology}, {engine}, {len(inventory.nodes)} nodes")
+    table = Table(title=f"{inventory.stack}: {inventory.topology}, {engine}, {plural(len(inventory.nodes), 'node')}")
     table.add_column("what was checked")
     for heading in ("checks", "failed"):
         table.add_column(heading, justify="right")
@@ -56,7 +57,7 @@ def show(console: Console, access: Access, collector: Collector, seconds: float)
         console.print(f"hint: {hint}", soft_wrap=True)
     verdict = "as declared" if not failures else "NOT as declared"
     passed = len(collector.checks) - len(failures)
-    console.print(f"{verdict}: {passed} checks passed, {len(failures)} failed, in {seconds:.1f} s")
+    console.print(f"{verdict}: {plural(passed, 'check')} passed, {len(failures)} failed, in {seconds:.1f} s")
 
 
 def exit_code(checks: Iterable[CheckResult]) -> ExitCode:

@@ -16,11 +16,11 @@ from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
-from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed, NotOurs
 from topologies.health.cluster_problems import can_elect, line_problem, view_differences
 from topologies.health.observation import NodeState, Observation
 from topologies.health.parameters import WITHHOLDING, expected_parameters
+from topologies.health.preconditions import require_successor
 from topologies.health.slots import ClusterSlots, cluster_slots
 from topologies.next_steps import Remedy
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, normalise, slot_total, uncovered
@@ -86,10 +86,10 @@ class _Members:
 
     @cached_property
     def groups(self) -> list[list[str]]:
-        """Nodes that are not blank, in groups that know each other or a common third node; the largest group first."""
+        """Nodes that are not alone, in groups that know each other or a common third node; the largest group first."""
         group_of: dict[str, set[str]] = {}
         for name, view in self.views.items():
-            if self.is_blank(name):
+            if self.is_alone(name):
                 continue
             merged = {view.my_id, *(line.node_id for line in view.others)}
             for node_id in list(merged):
@@ -100,7 +100,7 @@ class _Members:
         named = [[name for name, view in self.views.items() if view.my_id in group] for group in distinct]
         return sorted((names for names in named if names), key=len, reverse=True)
 
-    def is_blank(self, name: str) -> bool:
+    def is_alone(self, name: str) -> bool:
         """Whether a node knows no other node and owns no slots, like one with an empty volume."""
         view = self.views[name]
         return not view.others and not view.slots
@@ -265,7 +265,7 @@ def _refuse_lost_slots(members: _Members) -> None:
     lost = members.slots.unserved
     if not lost:
         return
-    blank = [name for name in members.views if not members.views[name].slots and members.views[name].me.is_primary]
+    blank = [name for name in members.views if members.states[name].is_blank]
     stack = members.inventory.stack
     if not blank:
         raise CheckFailed(
@@ -307,7 +307,7 @@ def _forget_former_nodes(members: _Members, overdue: Overdue) -> tuple[list[Acti
             seconds = _failover_seconds(members.inventory)
             waits.append(Wait(key, f"{', '.join(followers)} to take over from {label}", 2 * seconds))
             if not members.silent and all(_is_replaced(members, line) for line in lines):
-                best = choose_successor([members.states[name] for name in followers], members.inventory).name
+                best = require_successor([members.states[name] for name in followers], members.inventory).name
                 # Every node answers, so no other replica can have been elected unseen. A primary without slots gets no election.
                 is_elected = any(line.slots for line in lines) and can_elect(members.slots)
                 command = ("CLUSTER", "FAILOVER", "FORCE" if is_elected else "TAKEOVER")

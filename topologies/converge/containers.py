@@ -9,7 +9,7 @@ from topologies.byte_sizes import MIB
 from topologies.converge.restart_order import accepts_loss
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.container_comparison import declared_container, live_container
+from topologies.hosts.container_comparison import declared_container, live_container
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.revival import Attachment, networks_of, revive
 from topologies.hosts.stack_engines import StackEngines

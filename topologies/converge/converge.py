@@ -23,10 +23,11 @@ from topologies.converge.silent_nodes import SilentNodes
 from topologies.converge.standby_links import place_nodes, step_down_if_replaced, update_standby
 from topologies.converge.standby_roles import decide_standby
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
+from topologies.health.diagnosis import verdict
 from topologies.health.drift import settings_drift
+from topologies.health.gather import try_writes, with_volumes
 from topologies.health.observation import Observation, look
-from topologies.health.problems import find_problems, shape_problems
-from topologies.health.verdict import verdict
+from topologies.health.problems import shape_problems
 from topologies.next_steps import Remedy, advised, joined
 from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
@@ -117,12 +118,12 @@ def converge(
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)
         observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation, report)
+        refusals = try_writes(fleet, observation)
     await_endpoints(access, report)
     update_standby(access, observation, report)
-    for problem in find_problems(observation, access.inventory):  # problems that only the user can fix
-        if problem.kind == "closed" and _is_restored_next(observation, access.inventory):
-            continue
-        report(f"{problem.text} ({problem.remedy.format(stack=access.inventory.stack)})")
+    for cause in verdict(observation, access.inventory, refusals).causes:  # what only the user can fix
+        if not (cause.problems[0].kind == "closed" and _is_restored_next(observation, access.inventory)):
+            report(cause.message)
     return ConvergeResult((*changes, *settled), time.monotonic() - started, observation)
 
 
@@ -183,7 +184,7 @@ def reach_shape(
     refusals: list[str] = []
     is_placed = False
     while True:
-        observation = look(fleet, inventory)
+        observation = _dated(look(fleet, inventory), inventory)
         refuse_strangers(observation)
         check(observation, inventory)
         align_replicas(access, observation, report)
@@ -208,6 +209,13 @@ def reach_shape(
         if failed := silent_nodes.check(observation, ignored=away) or looping.check(observation):
             raise CheckFailed(f"stack {inventory.stack} is not complete: ", failed, "\n", _ways_out(observation, inventory))
         _pause(now - started)
+
+
+def _dated(observation: Observation, inventory: Inventory) -> Observation:
+    """Add the ages of stale copies when one of them may have to replace a lost primary. Reading them is slow."""
+    nodes = observation.data_nodes(inventory)
+    is_due = any(node.is_blank for node in nodes) or not any(node.is_primary for node in nodes)
+    return with_volumes(observation, inventory) if is_due and all(node.reachable for node in nodes) else observation
 
 
 def decide(

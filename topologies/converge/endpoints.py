@@ -3,7 +3,7 @@
 from docker.errors import NotFound
 
 from topologies.errors import CheckFailed
-from topologies.health.endpoint_problems import endpoint_problems
+from topologies.health.endpoint_problems import misrouted_endpoints
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.revival import OWNER_LABEL, revive
@@ -24,7 +24,7 @@ def await_endpoints(access: Access, report: Report) -> None:
         _revive(access.inventory, entry, report)
 
     def problems() -> str:
-        return "; ".join(problem.text for problem in endpoint_problems(access, observe(access)))
+        return "; ".join(misrouted_endpoints(access, observe(access)).values())
 
     wait_until("the endpoint", problems, READY_SECONDS)
 

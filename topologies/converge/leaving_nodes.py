@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 
 from topologies.converge.actions import Action, Addresses, Decision, Wait, decision
 from topologies.converge.cluster import shard_primary
+from topologies.health.copies import newest_first
 from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.health.slots import cluster_slots
 from topologies.servers.replies import format_slots, uncovered
@@ -238,7 +239,7 @@ def _handed_over(groups: Collection[Group], leaving: Collection[str], inventory:
         staying, synced = _staying(followers, leaving)
         if primary.name in leaving:
             if synced:
-                switches[primary.name] = max(synced, key=_offset).name
+                switches[primary.name] = newest_first(synced)[0].name
                 continue
             names = ", ".join(node.name for node in staying)
             why = (
@@ -248,17 +249,13 @@ def _handed_over(groups: Collection[Group], leaving: Collection[str], inventory:
             )
             problems.append(f"{primary.name} is primary and would leave without a synced successor: {why}")
             if staying:
-                unsynced[primary.name] = max(staying, key=_offset).name
+                unsynced[primary.name] = newest_first(staying)[0].name
         elif inventory.replicas and len(staying) < len(followers) and not synced:
             problems.append(
                 f"{', '.join(n.name for n in followers if n.name in leaving)} would leave {primary.name} without any synced "
                 "replica: its data would exist once only"
             )
     return Departure(switches, (), {}, unsynced, tuple(problems))
-
-
-def _offset(node: NodeState) -> int:
-    return node.replication.offset if node.replication else -1
 
 
 def without_slots(observation: Observation, found: Departure, leaving: Collection[NodeEntry]) -> tuple[str, ...]:

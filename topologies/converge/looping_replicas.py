@@ -7,6 +7,7 @@ from topologies.health.observation import Observation
 from topologies.health.parameters import differing, expected_parameters, live_values
 from topologies.health.sync_loops import SyncLoop, find_sync_loops
 from topologies.hosts.stack_engines import StackEngines
+from topologies.next_steps import advised
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Inventory
@@ -37,7 +38,7 @@ class LoopingReplicas:
                 self._report(f"the full sync of {loop.replica} has failed repeatedly; waiting for one more attempt")
             elif loop.failed_at > self._failed_at[loop.replica]:
                 if not self._apply_declared(loop):
-                    return f"{loop.text}. To end it: {loop.remedy.format(stack=self._inventory.stack)}"
+                    return advised(loop.text, loop.advice(self._inventory.stack))
                 self._failed_at.clear()  # other replicas of this primary get a new attempt, too
         return None
 

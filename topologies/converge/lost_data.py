@@ -5,11 +5,10 @@ from itertools import chain
 
 from topologies.converge.converge import reach_shape
 from topologies.errors import CheckFailed
-from topologies.health.lost_shards import loss_problem, lost_shards, may_have_backups
+from topologies.health.lost_shards import loss_of, lost_shards, may_have_backups
 from topologies.health.observation import ClusterView, Observation, look, observe
 from topologies.health.shards import LiveShard
 from topologies.health.slots import cluster_slots
-from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.servers.key_connection import worked
 from topologies.servers.node_connections import Command, Fleet
@@ -23,14 +22,11 @@ class DataLost(CheckFailed):
     """Every node of some shards is blank."""
 
     def __init__(self, lost: Sequence[LiveShard], inventory: Inventory, has_backups: bool) -> None:
-        problem = loss_problem(lost, inventory, has_backups)
+        problem, advice = loss_of(lost, inventory, has_backups)
         self.loss = problem.text
         self.needs_consent = has_backups or len(lost) < len(inventory.shards)
         """Without a backup, a stack that has lost everything can only start empty."""
-        shard = () if len(lost) == len(inventory.shards) else ("--shard", str(lost[0].number))
-        restore = (Remedy.REBUILD(inventory.stack, *shard, when="to restore the newest backup"),) if has_backups else ()
-        empty = Remedy.UP_WITH_LOSS(inventory.stack, when="to start empty")
-        super().__init__(f"stack {inventory.stack} is not complete, because {problem.text}", *restore, empty)
+        super().__init__(f"stack {inventory.stack} is not complete, because {problem.text}", *advice)
 
 
 def refuse_lost_data(access: Access, observation: Observation, inventory: Inventory, was_up: bool = True) -> None:

@@ -17,10 +17,10 @@ from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to
 from topologies.converge.temporary_replicas import Surge, add_temporary_replicas
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import CheckFailed, Unreachable
+from topologies.health.node_summary import node_health
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
-from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
 from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
@@ -29,6 +29,8 @@ from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.waiting import Wait
 
+QUIET_SECONDS = 5.0
+"""A wait is reported once, and only if it lasts longer than the usual return of the previous node."""
 SETTLE_SECONDS = 5.0
 """A node that was just replaced rejoins by itself within this time."""
 
@@ -63,18 +65,19 @@ def await_turn(
     if surge:
         access = _with_temporary(access, name, surge, report, gone)
     inventory = access.inventory
-    reported: set[str] = set()
+    quiet, has_reported = Wait("a turn without a word", QUIET_SECONDS), False
     settling = Wait("the nodes to settle by themselves", SETTLE_SECONDS)
 
     def problem_of(observation: Observation) -> str | None:
+        nonlocal has_reported
         refuse_strangers(observation)
         if not settling.left and needs_convergence(observation, inventory, name, gone):
             settle_lost_data(access, has_consent(inventory.stack), report)
             away = [] if observation.of(name).reachable else [name]
             _, observation = reach_shape(fleet, access, report, gone=gone, away=away)
         problem = unsafe_to_stop(without_entries(observation, gone), inventory, name, [node.name for node in members])
-        if problem and problem not in reported:
-            reported.add(problem)
+        if problem and not (has_reported or quiet.left):
+            has_reported = True
             report(f"{name} waits for its turn: {problem}")
         return problem
 

@@ -6,16 +6,15 @@ not settle in time is settled here.
 """
 
 from collections.abc import Iterator
-from itertools import permutations
 
 from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
-from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed
 from topologies.health.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
+from topologies.health.preconditions import follow, has_nothing_beyond, require_successor, rival_primaries, take_over
 from topologies.health.replication_problems import is_chained
-from topologies.next_steps import Advice, Remedy, advised, joined
-from topologies.servers.replies import NEVER_SYNCHRONISED
-from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.next_steps import advised, joined
+from topologies.plural import plural
+from topologies.stack.inventory import Inventory
 from topologies.switchover import ORDINARY
 
 DEMOTION_SECONDS = 12.0
@@ -67,7 +66,7 @@ def _reunite(primaries: list[NodeState], inventory: Inventory, overdue: Overdue)
 
     A handover looks the same for a moment, so it gets time to end.
     """
-    pairs = [(node, origin) for node in primaries for origin in primaries if _has_nothing_beyond(node, origin)]
+    pairs = [(node, origin) for node in primaries for origin in primaries if has_nothing_beyond(node, origin)]
     if not pairs:
         return decision()
     wait = Wait("handover", f"{pairs[0][1].name} to follow {pairs[0][0].name}, if that is a handover", HANDOVER_SECONDS)
@@ -77,14 +76,6 @@ def _reunite(primaries: list[NodeState], inventory: Inventory, overdue: Overdue)
     actions = [_replica_of(node, origin, inventory, why) for node, origin in pairs]
     actions += [Action(node.name, (_accept_writes(inventory),), None) for node, _ in pairs if node.unconfirmed]
     return decision(actions, [wait])
-
-
-def _has_nothing_beyond(node: NodeState, origin: NodeState) -> bool:
-    """Whether everything that `node` holds came from `origin`. On a node that refuses writes, keys can only have expired."""
-    own, source = node.replication, origin.replication
-    if own is None or source is None or own.promoted_from != source.replication_id:
-        return False
-    return own.promoted_at <= source.offset and (node.unconfirmed or own.promoted_at == own.offset)
 
 
 def _confirm(primary: NodeState, nodes: list[NodeState], inventory: Inventory) -> list[Action]:
@@ -106,7 +97,7 @@ def _accept_writes(inventory: Inventory) -> tuple[str, ...]:
 
 def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) -> str:
     """Why a primary that came back takes no writes: its peers follow another one, which is silent."""
-    stack, entry = inventory.stack, inventory.node(back.name)
+    stack = inventory.stack
     lines: list[str] = [
         f"{back.name} came back as primary of stack {stack} and takes no writes, because its peers do not agree that it is"
     ]
@@ -115,20 +106,12 @@ def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) ->
         followed = inventory.at(link.primary_address or "") if link else None
         if followed is None or followed.name == back.name:
             continue
-        lost, theirs = f"if {followed.name} is lost for good", f"the writes that {node.name} lacks"
         lines += [
             f"{node.name} follows {followed.name}: start that one again, and the two settle it",
-            advised(Remedy.TAKEOVER(stack, "--to", node.name, when=lost, gives_up=theirs)),
-            advised(go_on_with(entry, node.name, stack)),
+            advised(take_over(node, inventory, when=f"if {followed.name} is lost for good")),
+            advised(follow(node.name, back.name, inventory)),
         ]
     return joined("\n  - ", [*lines, "which of them has the newer data cannot be told from here, so nothing was changed"])
-
-
-def go_on_with(primary: NodeEntry, other: str, stack: str) -> Advice:
-    """The command that lets `other` copy `primary`."""
-    command = ("--node", other, "REPLICAOF", primary.address, str(primary.port))
-    when = f"to go on with what {primary.name} holds"
-    return Remedy.CLI(stack, *command, when=when, gives_up=f"what only {other} has", then="CONFIG REWRITE there")
 
 
 def watched_primary(observation: Observation, inventory: Inventory) -> str | None:
@@ -145,7 +128,7 @@ def watched_primary(observation: Observation, inventory: Inventory) -> str | Non
 def _sentinels_decide(nodes: list[NodeState], primaries: list[NodeState], observation: Observation, inventory: Inventory) -> bool:
     """Whether sentinels watch a node of this stack, and there is a primary or a node that they may promote."""
     watching = inventory.sentinel is not None and watched_primary(observation, inventory) is not None
-    return watching and bool(primaries or any(holds_data(node) and not node.is_stale for node in nodes))
+    return watching and bool(primaries or any(node.holds_data and not node.is_stale for node in nodes))
 
 
 def _leave_to_sentinels(primaries: list[NodeState], observation: Observation, inventory: Inventory, overdue: Overdue) -> Decision:
@@ -175,12 +158,6 @@ def _leave_to_sentinels(primaries: list[NodeState], observation: Observation, in
     command = ("SENTINEL", "REMOVE", settings.service)
     text = "the sentinels could not promote anybody, and stop watching until there is a primary"
     return decision([Action(name, (command,), text if name == watching[0] else None) for name in watching])
-
-
-def holds_data(node: NodeState) -> bool:
-    """Whether a node has keys, or has ever copied the data of a primary."""
-    link = node.replication
-    return node.keys > 0 or (link is not None and not node.is_unplaced and link.offset > NEVER_SYNCHRONISED)
 
 
 def _follow(
@@ -257,14 +234,14 @@ def _replica_of(node: NodeState, primary: NodeState, inventory: Inventory, why: 
 
 def _promote(nodes: list[NodeState], observation: Observation, inventory: Inventory) -> Action:
     """Promote a node when all answer and none is primary: the one with the newest data, or the first one without any data."""
-    holders = [node for node in nodes if holds_data(node)]
+    holders = [node for node in nodes if node.holds_data]
     if holders:
-        best = choose_successor(holders, inventory)
-        empty = [node.name for node in nodes if not holds_data(node)]
+        best = require_successor(holders, inventory)
+        empty = [node.name for node in nodes if not node.holds_data]
         others = ", ".join(f"{n.name} {_offset(n)}" for n in holders if n is not best)
         held = "data that may be outdated" if best.is_stale else "the newest data"
         why = (f"{', '.join(empty)} came back empty, and " if empty else "no node is primary, and ") + (
-            f"{best.name} holds {held} (offset {_offset(best)}, {best.keys} keys{'; ' + others if others else ''})"
+            f"{best.name} holds {held} (offset {_offset(best)}, {plural(best.keys, 'key')}{'; ' + others if others else ''})"
         )
     else:
         chosen = watched_primary(observation, inventory) or nodes[0].name
@@ -282,8 +259,8 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
     holders = [node for node in primaries if node.keys]
     if len(holders) > 1:
         held = "; ".join(
-            f"{node.name} ({node.keys} keys, offset {_offset(node)}, "
-            f"{len(node.replication.replicas) if node.replication else 0} replicas) "
+            f"{node.name} ({plural(node.keys, 'key')}, offset {_offset(node)}, "
+            f"{plural(len(node.replication.replicas) if node.replication else 0, 'replica')}) "
             f"at {inventory.node(node.name).address} {inventory.node(node.name).port}"
             for node in holders
         )
@@ -291,7 +268,7 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
         raise CheckFailed(
             f"stack {stack} has {len(holders)} primaries that hold data: {held}. Which of them is right cannot be told from "
             "here, so nothing was changed",
-            *(go_on_with(inventory.node(kept.name), other.name, stack) for kept, other in permutations(holders, 2)),
+            *rival_primaries(observation, inventory),
         )
     watched = watched_primary(observation, inventory)
 

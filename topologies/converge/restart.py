@@ -11,9 +11,9 @@ from topologies.converge.hand_back import hand_back
 from topologies.converge.restart_order import data_loss, next_to_stop, unsafe_to_stop
 from topologies.converge.wait_until_settled import await_agreement, await_settled
 from topologies.errors import CheckFailed
+from topologies.health.node_summary import node_health
 from topologies.health.observation import Observation
 from topologies.health.shards import live_shard_of
-from topologies.health.verdict import node_health
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet

@@ -2,11 +2,11 @@
 
 from collections.abc import Collection
 
+from topologies.health.node_summary import node_health
 from topologies.health.observation import NodeState, Observation
 from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shards
-from topologies.health.verdict import node_health
 from topologies.next_steps import Remedy, advised
 from topologies.plan.stop_order import stop_order
 from topologies.plural import plural
@@ -18,6 +18,13 @@ CONSEQUENCES = {
     "blank": ("incomplete view",),
 }
 """By the health of a node: the health that it causes in others. Sentinels miss it, and a cluster misses its slots."""
+SENTENCES = {
+    "incomplete view": "does not see all nodes yet",
+    "link down": "has no link to its primary",
+    "cluster fail": "reports cluster_state:fail",
+    "cannot persist": "cannot persist its data",
+    "refuses writes": "refuses writes",
+}
 
 
 def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, leaving: Collection[str] = ()) -> str | None:
@@ -39,9 +46,10 @@ def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, le
         if node.name not in leaving and (health := node_health(observation, inventory, node.name)) != "ok"
     }
     excused = CONSEQUENCES.get(unhealthy.get(name, "ok"), ())
-    others = [f"{other} is {health}" for other, health in unhealthy.items() if other != name and health not in excused]
+    others = {other: health for other, health in unhealthy.items() if other != name and health not in excused}
     if others:
-        return "; ".join(others)
+        symptoms = {symptom for health in others.values() for symptom in CONSEQUENCES.get(health, ())}
+        return "; ".join(f"{other} {SENTENCES.get(word, f'is {word}')}" for other, word in others.items() if word not in symptoms)
     return None if name in unhealthy else problems[0].text
 
 
@@ -86,7 +94,7 @@ def data_in_memory_only(observation: Observation) -> str | None:
         if state.replication is None or (state.replication.link_up and not state.is_primary):
             continue
         if keys := _keys_in_memory_only(state):
-            found.append(f"{state.name} writes none of its {keys:,} keys to disk (persistence.policy)")
+            found.append(f"{state.name} writes none of its {plural(keys, 'key')} to disk (persistence.policy)")
         elif changes := _changes_in_memory_only(state):
             found.append(f"the last snapshot of {state.name} failed, {changes:,} changes ago")
         elif _cannot_write_log(state):

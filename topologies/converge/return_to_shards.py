@@ -8,7 +8,7 @@ from topologies.converge.converge import reach_shape
 from topologies.converge.wait_until_settled import await_agreement
 from topologies.errors import CheckFailed
 from topologies.health.observation import Observation, look
-from topologies.health.problems import shape_problems
+from topologies.health.preconditions import require_working_nodes
 from topologies.health.shards import live_shard_of, live_shards
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
@@ -29,10 +29,7 @@ def return_to_shards(access: Access, report: Report = print) -> None:
             observation = look(fleet, inventory)
             if not (steps := next_returns(observation, inventory)):
                 return
-            # An interrupted return leaves a shard without a replica.
-            if problems := [one for one in shape_problems(observation, inventory) if one.kind != "no_replica"]:
-                remedy = problems[0].remedy.format(stack=inventory.stack)
-                raise CheckFailed(f"replicas are moved only while all nodes work: {problems[0].text}; what helps: {remedy}")
+            require_working_nodes(observation, inventory)
             for node, primary in steps.items():
                 if primary is None:
                     switchover(access, to=node, report=report)

@@ -7,9 +7,9 @@ most of them would leave no majority for a failover.
 from topologies.converge.wait_until_settled import await_agreement
 from topologies.errors import CheckFailed
 from topologies.health.observation import observe
-from topologies.health.primary_spread import uneven_primaries
-from topologies.health.problems import shape_problems
+from topologies.health.preconditions import require_working_nodes
 from topologies.hosts.node_containers import Containers
+from topologies.primary_spread import uneven_primaries
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
@@ -24,9 +24,7 @@ def spread_primaries(access: Access, report: Report = print) -> int:
     inventory, count = access.inventory, 0
     while True:
         observation = observe(access)
-        if problems := shape_problems(observation, inventory):
-            remedy = problems[0].remedy.format(stack=inventory.stack)
-            raise CheckFailed(f"primaries are spread only while all nodes work: {problems[0].text}; what helps: {remedy}")
+        require_working_nodes(observation, inventory)
         steps = uneven_primaries(observation, inventory)
         if not steps:
             return count

@@ -11,8 +11,10 @@ from topologies.converge.standby_roles import demote, is_blank, out_of_standby, 
 from topologies.converge.wait_until_settled import COPY_SECONDS
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import PLACEHOLDER, Observation, look, observe
+from topologies.health.site_causes import refusal_to_follow
 from topologies.hosts.node_containers import DATA, Containers
-from topologies.next_steps import Remedy, advised
+from topologies.next_steps import Remedy
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
@@ -20,7 +22,7 @@ from topologies.spec.fields.stack import Spec
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access, Inventory
 from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.record import REFUSALS, recorded_site
+from topologies.standby.record import recorded_site
 from topologies.standby.site import Site, answering, foreign_source, other_site
 from topologies.standby.source import Source, read_source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites
@@ -94,7 +96,7 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
     if is_blank(observation) or (both := _replacement(site, observation)) is None:  # a late node may have a later record
         return
     if not both.other_claim.was_forced and _keys(observation):
-        raise CheckFailed(both.text, *both.advice)
+        raise CheckFailed(both.message)
     report(f"{both.other} was promoted while {site.name} was away, so {site.name} keeps its data aside and follows it")
     other = other_site(access, site.read(answering(observation)))
     give_way(site, answering(observation), has_other_data=other is not None and _keys(observe(other.access)) > 0)
@@ -170,7 +172,7 @@ def require_no_copy(stack: str, standby: Observation, data_nodes: Collection[str
     start_empty = Remedy.UP_WITH_LOSS(stack, when="to start empty instead", gives_up="that copy")
     if keys := _keys(standby):
         raise CheckFailed(
-            f"{refused} has {keys:,} keys",
+            f"{refused} has {plural(keys, 'key')}",
             Remedy.PROMOTE_WITH_LOSS(
                 standby.stack, when="to go on with them", gives_up="any later writes", then="run `up` again"
             ),
@@ -238,8 +240,7 @@ def await_links(
             quiet.restart()
         for name, record in site.read(waiting).items():
             if record.decision == "older" and name not in accepted:
-                reason, remedy = REFUSALS[record.decision]
-                raise CheckFailed(f"{name} of {site.name} keeps its data, because {reason}; {remedy.format(stack=site.name)}")
+                raise CheckFailed(f"in stack {site.name}, ", refusal_to_follow(record.decision, name, site.name) or "")
         if not (whole.left and quiet.pause(", ".join(waiting))):
             site.follower(waiting, "probe")
             raise CheckFailed(f"timed out waiting for {what}; it keeps trying", Remedy.STATUS(site.name))
@@ -274,7 +275,7 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
         site.record_promotion([name for name in names if records[name].promoted_at < promoted_at], promoted_at)  # new nodes
         there = observe(other.access)
         if both := compare_sites(site.name, records, other, there):
-            report(advised(f"warning: {both.text}", *both.advice))
+            report(f"warning: {both.message}")
             return
         other.write_link(answering(there), Source.of(access))
         if silent := [node.problem for node in there.nodes if node.problem]:

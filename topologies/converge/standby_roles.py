@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 
 from topologies.converge.actions import Action, Decision, PasswordOf, Wait, Word, act, decision
-from topologies.converge.replication import holds_data
 from topologies.errors import CheckFailed
 from topologies.health.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
 from topologies.plan.config_files import trusted_certificates
@@ -19,7 +18,7 @@ SAVE_ROLE = ("CONFIG", "REWRITE")
 
 def is_blank(observation: Observation) -> bool:
     """Whether no node has a role or data: the stack is new, or has lost its volumes."""
-    return all(node.is_unplaced and not holds_data(node) for node in observation.nodes if node.info)
+    return all(node.is_blank for node in observation.nodes if node.info)
 
 
 def decide_standby(observation: Observation, inventory: Inventory) -> Decision | None:

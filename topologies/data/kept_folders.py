@@ -16,7 +16,7 @@ from topologies.data.copy.target_shards import TargetConnection, connect, discon
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import DUMP_SECONDS, scratch_server
 from topologies.errors import CheckFailed, NotOurs, Unreachable
-from topologies.health.stored_copies import KeptFiles
+from topologies.hosts.kept_files import KeptFiles
 from topologies.hosts.node_containers import Containers
 from topologies.hosts.revival import OWNER_LABEL
 from topologies.hosts.stack_engines import StackEngines

@@ -8,8 +8,10 @@ from collections.abc import Collection, Iterator
 from topologies.data.kept_folders import delete_folder, merge_folder
 from topologies.errors import ToolkitError
 from topologies.health.observation import observe
-from topologies.health.stored_copies import MERGE, KeptFiles, list_kept_files
+from topologies.hosts.kept_files import KeptFiles, list_kept_files
 from topologies.hosts.node_containers import DATA, Containers
+from topologies.next_steps import Remedy
+from topologies.plural import plural
 from topologies.stack.inventory import Access
 from topologies.waiting import wait_until
 
@@ -24,7 +26,7 @@ def undecided_folders(access: Access) -> dict[str, KeptFiles]:
 
 def remove_own_kept_files(access: Access, earlier: Collection[str]) -> Iterator[str]:
     """Yields a note for each folder that stays for a person. Folders called `earlier` were there before the drill."""
-    advice = f"`{MERGE.format(stack=access.inventory.stack)} --dry-run` shows them"
+    advice = f"`{Remedy.MERGE_KEPT(access.inventory.stack, '--dry-run').command()}` shows them"
     try:
         wait_until("the nodes to review their files", lambda: _unreviewed(access), REVIEW_SECONDS, POLL_SECONDS)
         for name, kept in undecided_folders(access).items():
@@ -32,7 +34,7 @@ def remove_own_kept_files(access: Access, earlier: Collection[str]) -> Iterator[
                 continue
             findings = merge_folder(access.inventory, kept, access, dry_run=True)
             if count := len(findings.missing) + len(findings.different):
-                yield f"The kept files {name} have {count:,} keys of applications that are missing or differ; {advice}."
+                yield f"The kept files {name} have {plural(count, 'key')} of applications that are missing or differ; {advice}."
             else:
                 delete_folder(access.inventory, kept)
     except ToolkitError as error:

@@ -17,6 +17,7 @@ from topologies.drills.load.processes import LoadProcesses
 from topologies.errors import ToolkitError
 from topologies.hosts.update_stack import update_stack
 from topologies.next_steps import Remedy, advised
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
@@ -136,7 +137,7 @@ class RepetitionRun:
         self.history.add(End(self.load.clock.now(), operations, self.number))
         left = self.load.remove_keys()
         if left:
-            self.notes.append(f"{left} keys of the drill could not be removed from {self.access.inventory.stack}")
+            self.notes.append(f"{plural(left, 'key')} of the drill could not be removed from {self.access.inventory.stack}")
 
     def _take_over(self) -> None:
         """Promote a replica by hand, as `redis-topologies switchover --accept-loss` does; then writes must be back."""

@@ -12,10 +12,10 @@ from topologies.drills.events import State
 from topologies.drills.faults.targets import Roles
 from topologies.drills.load.load_plan import KEY_PREFIX, SlotRanges
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.observation import NodeState, Observation, observe
-from topologies.health.problem_types import StackState
+from topologies.health.diagnosis import Diagnosis, verdict
+from topologies.health.gather import try_writes
+from topologies.health.observation import NodeState, Observation, look, observe
 from topologies.health.shards import live_shards
-from topologies.health.verdict import verdict
 from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import format_slots
@@ -24,28 +24,29 @@ from topologies.stack.inventory import Access, Inventory, NodeEntry
 REFUSALS = (redis.ResponseError, redis.BusyLoadingError)
 
 
+def _examine(access: Access) -> tuple[Observation, Diagnosis]:
+    with Fleet(access) as fleet:
+        observation = look(fleet, access.inventory)
+        return observation, verdict(observation, access.inventory, try_writes(fleet, observation))
+
+
 def find_problem(access: Access) -> str | None:
     """Why the stack is not healthy, or None if it is."""
     try:
-        found = verdict(observe(access), access.inventory)
+        _, found = _examine(access)
     except ToolkitError as error:
         return str(error)
-    return None if found.state is StackState.OK else found.line
+    return found.line if found.causes else None
 
 
 def require_steady(access: Access) -> Observation:
     """An observation of the healthy stack. Raises CheckFailed if it is not healthy or a server answers that is not ours."""
-    observation = observe(access)
-    for node in observation.nodes:
-        if node.foreign:
-            raise CheckFailed(f"{node.problem}")
-    observation.require_no_standby("a write load")
-    found = verdict(observation, access.inventory)
-    if found.state is not StackState.OK:
-        stack = access.inventory.stack
-        raise CheckFailed(
-            f"stack {stack} is not in its steady state, so a drill would prove nothing: {found.line}", Remedy.STATUS(stack)
-        )
+    observation, found = _examine(access)
+    if not any(node.foreign for node in observation.nodes):
+        observation.require_no_standby("a write load")
+    if found.causes:
+        reason = f"stack {observation.stack} is not in its steady state, so a drill would prove nothing: {found.line}"
+        raise CheckFailed(reason, Remedy.STATUS(observation.stack))
     return observation
 
 

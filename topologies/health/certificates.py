@@ -6,6 +6,7 @@ from typing import Literal
 
 from topologies.health.observation import NodeState, Observation
 from topologies.health.problem_types import PlainProblem, Problem, StackState
+from topologies.next_steps import Remedy, advised
 from topologies.security.certificate_lifetimes import alarm_time
 
 
@@ -32,10 +33,7 @@ def certificate_warnings(observation: Observation) -> Iterator[str]:
         if (shown := node.certificate) and alarm_time(shown.begins, shown.expires) <= observation.at < shown.expires
     )
     for names, expires in _by_day(due, "expires"):
-        yield (
-            f"{_certificates_of(names)} will expire on {day(expires)}; "
-            f"renew with `redis-topologies up --stack {observation.stack}`"
-        )
+        yield advised(f"{_certificates_of(names)} will expire on {day(expires)}", Remedy.UP(observation.stack, when="to renew"))
 
 
 def first_expiry(observation: Observation) -> float | None:

@@ -9,32 +9,21 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from topologies.errors import Unreachable
+from topologies.health.copies import newest_first
 from topologies.health.observation import NodeState, Observation
 from topologies.health.problem_types import (
-    UP,
-    ClusterProblem,
-    ForeignNode,
-    InterruptedReshard,
-    MisplacedKeys,
-    MissingPeer,
-    OutdatedSlotMap,
     PlainProblem,
     Problem,
     SlotsClaimedTwice,
     SlotsWithoutPrimary,
     StackState,
-    StaleNodeEntry,
     UnassignedSlots,
     UnfinishedSlotMove,
-    UnreachableNode,
 )
 from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
-from topologies.servers.replies import SLOT_COUNT, ClusterNode, format_slots, slot_total, slots_in, uncovered
+from topologies.plural import plural
+from topologies.servers.replies import ClusterNode, format_slots, ranges_of, slot_total, slots_in, uncovered
 from topologies.stack.inventory import Inventory
-
-SPREAD = "redis-topologies hosts spread --stack {stack}"
-"""Returns replicas to their shards, also on one Docker host."""
 
 
 @dataclass(frozen=True)
@@ -42,12 +31,13 @@ class Evidence:
     """What a closer look than an observation found out.
 
     `keys` gives for each primary the number of keys in every slot of which it has any, its own or not. `noted` are slots in
-    mid-move by the journal of moves, `unfinished` is the move itself. `hung` are silent nodes whose process still works.
+    mid-move by the journal of moves, and `unfinished` has who began that move, when, and its goal. `hung` are silent nodes whose
+    process still works.
     """
 
     keys: Mapping[str, Mapping[int, int]] | None = None
     noted: tuple[HalfMovedSlot, ...] = ()
-    unfinished: InterruptedReshard | None = None
+    unfinished: tuple[str, str, str] | None = None
     hung: frozenset[str] = frozenset()
 
     def count(self, name: str, slots: Iterable[int]) -> int | None:
@@ -69,7 +59,7 @@ def cluster_problems(observation: Observation, inventory: Inventory) -> Iterator
         text = "the cluster is not formed: no node knows another or serves a slot"
         yield PlainProblem("not_formed", tuple(views), text, StackState.DOWN)
         return
-    structural = [problem for problem in diagnose(slots) if not isinstance(problem, UnreachableNode | VIEWS)]
+    structural = list(SlotFindings(slots, Evidence()).of_slots())
     yield from structural
     yield from _unserved(slots, structural)
     for name, view in views.items():
@@ -86,42 +76,19 @@ def cluster_problems(observation: Observation, inventory: Inventory) -> Iterator
     yield from _redundancy(slots)
 
 
-def diagnose(slots: ClusterSlots, evidence: Evidence | None = None) -> tuple[ClusterProblem, ...]:
-    """What a repair acts on, in the order in which it does; nothing for a whole cluster."""
-    return tuple(_Diagnosis(slots, evidence or Evidence()).problems())
+class SlotFindings:
+    """The problems of a cluster's slots. `repair/findings.py` adds those of its members and keys."""
 
-
-VIEWS = OutdatedSlotMap | MissingPeer | StaleNodeEntry | ForeignNode
-"""What `view_differences` tells node by node."""
-
-
-class _Diagnosis:
     def __init__(self, slots: ClusterSlots, evidence: Evidence) -> None:
         self._slots, self._evidence = slots, evidence
         self._views, self._inventory = slots.views, slots.inventory
 
-    def problems(self) -> Iterator[ClusterProblem]:
-        yield from self._unreachable_nodes()
-        yield from self._foreign_nodes()
+    def of_slots(self) -> Iterator[SlotsWithoutPrimary | SlotsClaimedTwice | UnassignedSlots | UnfinishedSlotMove]:
         leaderless = tuple(self._slots_without_primary())
         yield from leaderless
         yield from self._slots_claimed_twice()
-        yield from self._missing_peers()
         yield from self._unassigned_slots({slot for problem in leaderless for slot in problem.slots})
-        yield from self._outdated_slot_maps()
-        yield from self._misplaced_keys()
         yield from self._unfinished_slot_moves()
-        if self._evidence.unfinished:
-            yield self._evidence.unfinished
-        yield from self._stale_node_entries()
-
-    # Nodes that are gone, unknown or forgotten
-
-    def _unreachable_nodes(self) -> Iterator[UnreachableNode]:
-        for node in self._inventory.data_nodes:
-            if node.name not in self._views:
-                problem = self._slots.observation.of(node.name).problem or f"{node.name} is loading its data"
-                yield UnreachableNode(node.name, problem, node.name in self._evidence.hung)
 
     def _silent_node_at(self, lines: Iterable[ClusterNode]) -> str | None:
         """The node of the stack that these lines are about; None when another one answers at its address, or it is a stranger."""
@@ -130,9 +97,8 @@ class _Diagnosis:
 
     def _unclaimed(self, lines: Iterable[ClusterNode]) -> set[int]:
         """Slots that a silent node had and that nobody serves since."""
-        if not self._slots.unserved:
-            return set()
-        return {slot for line in lines for slot in slots_in(line.slots)} - self._slots.owners.keys()
+        claims = {line.slots for line in lines} if self._slots.unserved else ()
+        return {slot for slots in claims for slot in slots_in(slots)}.intersection(slots_in(self._slots.unserved))
 
     @cached_property
     def _gone_primaries(self) -> dict[str, tuple[str | None, set[int]]]:
@@ -144,13 +110,14 @@ class _Diagnosis:
     def _slots_without_primary(self) -> Iterator[SlotsWithoutPrimary]:
         gone = self._gone_primaries
         for node_id, (name, slots) in sorted(gone.items(), key=lambda item: item[1][0] or f"the former {item[0]}"):
-            followers = [self._slots.observation.of(one) for one, view in self._views.items() if view.me.primary_id == node_id]
-            followers.sort(key=lambda node: (node.is_stale, -_offset(node), node.name))
+            followers = newest_first(
+                self._slots.observation.of(one) for one, view in self._views.items() if view.me.primary_id == node_id
+            )
             if not followers and not name:  # no copy answers: see _unassigned_slots
                 continue
             # A silent replica may be ahead, or may have been elected where this machine cannot see it.
             is_replaced = name is None and not self._has_silent_replica(node_id)
-            is_outdated = bool(followers) and followers[0].is_stale and any(node.keys for node in followers)
+            is_outdated = bool(followers) and followers[0].is_stale and followers[0].holds_data
             yield SlotsWithoutPrimary(
                 label=name or self._dialled_by(followers[0]) or _former(node_id),
                 slots=tuple(sorted(slots)),
@@ -171,25 +138,6 @@ class _Diagnosis:
             for lines in self._slots.unanswered.values()
         )
 
-    def _foreign_nodes(self) -> Iterator[ForeignNode]:
-        for node_id, lines in self._slots.unanswered.items():
-            if self._inventory.at(lines[0].address) is None and not is_gone(lines):
-                yield ForeignNode(node_id, f"{lines[0].address}:{lines[0].port}")
-
-    def _stale_node_entries(self) -> Iterator[StaleNodeEntry]:
-        followed = {view.me.primary_id for view in self._views.values()}
-        for node_id, lines in self._slots.unanswered.items():
-            if is_gone(lines) and not self._silent_node_at(lines) and not self._unclaimed(lines) and node_id not in followed:
-                yield StaleNodeEntry(node_id, tuple(name for name, view in self._views.items() if view.knows(node_id)))
-
-    def _missing_peers(self) -> Iterator[MissingPeer]:
-        for name, view in self._views.items():
-            for other, seen in self._views.items():
-                if other != name and not view.knows(seen.my_id):
-                    yield MissingPeer(name, other)
-
-    # Slots
-
     def _slots_claimed_twice(self) -> Iterator[SlotsClaimedTwice]:
         if not self._slots.claimed_twice:
             return
@@ -199,56 +147,34 @@ class _Diagnosis:
             for slot in slots_in(self._views[name].slots)
             if (winner := self._slots.owners[slot]) != name
         ]
-        for (winner, loser), slots in _grouped(found):
+        for (winner, loser), slots in grouped(found):
             yield SlotsClaimedTwice(winner, loser, slots, self._evidence.count(loser, slots))
 
     def _unassigned_slots(self, waiting: set[int]) -> Iterator[UnassignedSlots]:
         """Only when every node answers: what a silent node has is not without an owner."""
         if not self._slots.unserved or len(self._views) < len(self._inventory.data_nodes) or not self._slots.primaries:
             return
+        if not (unowned := set(slots_in(self._slots.unserved)) - waiting):
+            return
         ids = {view.my_id: name for name, view in self._views.items()}
-        believed: dict[int, Counter[str]] = {}
-        for view in self._views.values():
-            for line in view.others:
-                for slot in slots_in(line.slots):
-                    believed.setdefault(slot, Counter())[line.node_id] += 1
+        claims = Counter((line.node_id, line.slots) for view in self._views.values() for line in view.others)
+        believed: dict[int, str] = {}
+        for (node_id, claimed), _ in reversed(claims.most_common()):
+            believed |= dict.fromkeys(slots_in(claimed), node_id)
         owners, primaries, keys = self._slots.owners, self._slots.primaries, self._evidence.keys or {}
-        neighbour = next((owners[slot] for slot in sorted(owners)), primaries[0])
         found = []
-        for slot in range(SLOT_COUNT):
-            if slot in owners:
-                neighbour = owners[slot]
-                continue
-            if slot in waiting:
-                continue
-            holders = [name for name in primaries if keys.get(name, {}).get(slot)]
-            most = [node_id for node_id, _ in believed.get(slot, Counter()).most_common(1)]
-            said = next((ids[i] for i in most if i in ids and ids[i] in primaries), None)
-            lost_with = next((_former(i) for i in most if i not in ids), "") if not holders else ""
-            best = max(holders, key=lambda name: (keys[name][slot], name), default=said or neighbour)
-            found.append(((best, lost_with), slot))
-        for (owner, lost_with), slots in _grouped(found):
+        for first, last in self._slots.unserved:
+            neighbour = owners.get(first - 1) or owners.get(last + 1, primaries[0])
+            for slot in unowned.intersection(range(first, last + 1)):
+                node_id = believed.get(slot, "")
+                if holders := [name for name in keys if keys[name].get(slot)]:
+                    found.append(((max(holders, key=lambda name: (keys[name][slot], name)), ""), slot))
+                elif ids.get(node_id) in primaries:
+                    found.append(((ids[node_id], ""), slot))
+                else:
+                    found.append(((neighbour, _former(node_id) if node_id and node_id not in ids else ""), slot))
+        for (owner, lost_with), slots in grouped(found):
             yield UnassignedSlots(owner, slots, self._evidence.count(owner, slots), lost_with or None)
-
-    def _outdated_slot_maps(self) -> Iterator[OutdatedSlotMap]:
-        """Views of nodes that know the owner, but take another for it."""
-        wrong: dict[str, tuple[set[int], set[str]]] = {}
-        for owner in self._slots.primaries:
-            own = self._views[owner].me
-            for name, view in self._views.items():
-                line = view.knows(own.node_id)
-                if owner == name or line is None or line.slots == own.slots:
-                    continue
-                claimed = slots_in(view.slots if view.me.is_primary else ())
-                missing = set(self._slots.slots_of(owner)) - set(slots_in(line.slots)) - set(claimed)
-                if missing:
-                    found, by = wrong.setdefault(owner, (set(), set()))
-                    found |= missing
-                    by.add(name)
-        for owner, (slots, by) in sorted(wrong.items()):
-            yield OutdatedSlotMap(owner, tuple(sorted(slots)), tuple(sorted(by)))
-
-    # Moves that were not ended
 
     @cached_property
     def _half_moved(self) -> dict[int, tuple[str, str]]:
@@ -256,32 +182,11 @@ class _Diagnosis:
         return {half.slot: (half.source, half.target) for half in (*self._evidence.noted, *self._slots.half_moved)}
 
     def _unfinished_slot_moves(self) -> Iterator[UnfinishedSlotMove]:
-        for (source, target), slots in _grouped((ends, slot) for slot, ends in self._half_moved.items()):
+        for (source, target), slots in grouped((ends, slot) for slot, ends in self._half_moved.items()):
             yield UnfinishedSlotMove(source, target, slots)
         stale = [((name,), slot) for name, slot in self._slots.open_marks if slot not in self._half_moved]
-        for (name,), slots in _grouped(stale):
+        for (name,), slots in grouped(stale):
             yield UnfinishedSlotMove(name, None, slots)
-
-    def _receivers(self, slot: int) -> tuple[str, ...]:
-        """The target of a slot in mid-move, and a primary that has taken over from it, with the keys that had arrived."""
-        if slot not in self._half_moved:
-            return ()
-        _, target = self._half_moved[slot]
-        try:
-            return target, self._slots.current_primary_for(target)
-        except Unreachable:
-            return (target,)
-
-    def _misplaced_keys(self) -> Iterator[MisplacedKeys]:
-        found = []
-        for name, held in (self._evidence.keys or {}).items():
-            claimed = set(slots_in(self._views[name].slots)) if name in self._views else set()
-            for slot in held:
-                owner = self._slots.owners.get(slot)
-                if owner not in (None, name) and slot not in claimed and name not in self._receivers(slot):
-                    found.append(((name, str(owner)), slot))
-        for (name, owner), slots in _grouped(found):
-            yield MisplacedKeys(name, owner, slots, self._evidence.count(name, slots) or 0)
 
 
 def is_gone(lines: list[ClusterNode]) -> bool:
@@ -304,7 +209,7 @@ def _former(node_id: str) -> str:
     return f"the former node {node_id[:8]}"
 
 
-def _grouped(slots: Iterable[tuple[tuple[str, ...], int]]) -> list[tuple[tuple[str, ...], tuple[int, ...]]]:
+def grouped(slots: Iterable[tuple[tuple[str, ...], int]]) -> list[tuple[tuple[str, ...], tuple[int, ...]]]:
     """Slots with the same names together."""
     groups: dict[tuple[str, ...], list[int]] = {}
     for names, slot in slots:
@@ -321,7 +226,7 @@ def _unserved(slots: ClusterSlots, named: Iterable[Problem]) -> Iterator[Problem
         slot for problem in named if isinstance(problem, SlotsWithoutPrimary | UnassignedSlots) for slot in problem.slots
     ]
     served = [*(slots.views[name].slots for name in slots.primaries), *(line.slots for line in _serving_out_of_reach(slots))]
-    gaps = uncovered([*served, tuple((slot, slot) for slot in explained)]) if slots.unserved else ()
+    gaps = uncovered([*served, ranges_of(explained)]) if slots.unserved else ()
     if gaps:
         text = f"{slot_total(gaps)} slots are not served: {format_slots(gaps)}"
         yield PlainProblem("unserved", (), text, StackState.DOWN)
@@ -365,7 +270,7 @@ def view_differences(observation: Observation, inventory: Inventory, name: str) 
         listed = ", ".join(f"{line.node_id[:8]} ({', '.join(sorted(line.flags))})" for line in strangers)
         yield f"{name} lists {len(strangers) - silent} nodes that are not in this stack: {listed}"
     if view.handshakes:
-        yield f"{name} is still being introduced to {len(view.handshakes)} nodes"
+        yield f"{name} is still being introduced to {plural(len(view.handshakes), 'node')}"
 
 
 def line_problem(seen: ClusterNode, own: ClusterNode) -> str | None:
@@ -411,7 +316,4 @@ def _redundancy(slots: ClusterSlots) -> Iterator[Problem]:
         if not view.slots:
             yield PlainProblem("no_slots", (name,), f"{name} is a primary without slots")
         else:
-            number = slots.shard_of[name].number
-            moved = [node for node in slots.inventory.data_nodes if node.shard == number != slots.shard_of[node.name].number]
-            text = f"no replica follows {name}: a failure would lose its slots"
-            yield PlainProblem("no_replica", (name,), text, remedy=SPREAD if moved else UP)
+            yield PlainProblem("no_replica", (name,), f"no replica follows {name}: a failure would lose its slots")

@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterator
 
 from docker.errors import APIError, NotFound
 
+from topologies.endpoint.container import MEMORY_MIB
 from topologies.errors import Unreachable
-from topologies.health.container_comparison import declared_container, declared_endpoint, live_container
-from topologies.health.drift import STATUS, Drift
-from topologies.health.problem_types import UP
+from topologies.health.drift import Drift
+from topologies.hosts.container_comparison import declared_container, declared_endpoint, live_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_containers import Containers
 from topologies.plan.nodes import LABEL_PREFIX
@@ -25,7 +25,7 @@ def container_drift(inventory: Inventory, answering: Collection[str] | None = No
         try:
             yield from _drift_of(containers, node, is_answering=answering is not None)
         except (Unreachable, APIError) as error:
-            yield Drift(node.name, "container", "as declared", f"not known: {error}", STATUS, is_known=False)
+            yield Drift(node.name, "container", "as declared", f"not known: {error}", is_known=False)
 
 
 def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
@@ -36,7 +36,7 @@ def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
         except NotFound:
             yield Drift(entry.name, "container", entry.container, "missing")
         except (Unreachable, APIError) as error:
-            yield Drift(entry.name, "container", "as declared", f"not known: {error}", STATUS, is_known=False)
+            yield Drift(entry.name, "container", "as declared", f"not known: {error}", is_known=False)
 
 
 def _endpoint_drift(inventory: Inventory, entry: EndpointEntry) -> Iterator[Drift]:
@@ -44,10 +44,9 @@ def _endpoint_drift(inventory: Inventory, entry: EndpointEntry) -> Iterator[Drif
     live = live_container(docker_client(inventory.engine_address(entry.docker_host)).api.inspect_container(entry.container))
     if not entry.address:  # Docker chooses it
         live["networks"] = re.sub(r" [0-9.]+", " ", live["networks"])
-    for fact, wanted in declared_endpoint(inventory, entry).items():
+    for fact, wanted in declared_endpoint(inventory, entry, MEMORY_MIB).items():
         if live[fact] != wanted:
-            remedy = UP if fact == "state" else f"docker rm -f {entry.container} && {UP}"
-            yield Drift(entry.name, fact, wanted, live[fact], remedy)
+            yield Drift(entry.name, fact, wanted, live[fact], obsolete="" if fact == "state" else entry.container)
 
 
 def _drift_of(containers: Containers, node: NodeEntry, is_answering: bool) -> Iterator[Drift]:

@@ -10,29 +10,34 @@ from topologies.errors import ToolkitError
 from topologies.health.certificates import day
 from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, PRIORITY, NodeState, Observation, look
 from topologies.health.parameters import declared_parameters, differing, expected_parameters, live_values, shown
-from topologies.health.problem_types import UP, Problem
 from topologies.health.problems import find_problems
+from topologies.next_steps import Advice, Remedy
 from topologies.servers.declared_users import users_of
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 SHOWN_DIGITS = 12
-STATUS = "redis-topologies status --stack {stack}"
 
 
 @dataclass(frozen=True)
 class Drift:
     """One difference from the declared state. `node` is empty if it concerns the whole stack.
 
-    `remedy` is a command with a `{stack}` placeholder. `is_known` is False if the live value could not be read.
+    `is_known` is False if the live value could not be read. `obsolete` names a container that `up` creates again only when
+    it is gone.
     """
 
     node: str
     what: str
     declared: str
     live: str
-    remedy: str = UP
     is_known: bool = True
+    obsolete: str = ""
+
+    def advice(self, stack: str) -> tuple[Advice, ...]:
+        if self.obsolete:
+            return Remedy.DOCKER(None, "rm", "--force", self.obsolete), Remedy.UP(stack, when="after that")
+        return (Remedy.UP(stack) if self.is_known else Remedy.LOGS(stack, self.node),)
 
     def __str__(self) -> str:
         if self.what.startswith("user "):
@@ -48,16 +53,6 @@ class _ServerSettings:
     users: Mapping[str, str]
 
 
-def server_drift(fleet: Fleet, access: Access, observation: Observation) -> tuple[Drift, ...]:
-    """Find drift in the topology and settings of all servers."""
-    problems = find_problems(observation, access.inventory)
-    return (*map(shape_drift, problems), *settings_drift(fleet, access, observation))
-
-
-def shape_drift(problem: Problem) -> Drift:
-    return Drift("", "shape", "as declared", problem.text, problem.remedy)
-
-
 def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tuple[Drift, ...]:
     """Find drift in the parameters, addresses, users, certificates and sentinel settings of reachable servers.
 
@@ -70,7 +65,7 @@ def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tu
     for node in answering:
         state, answer = observation.of(node.name), answers[node.name]
         if isinstance(answer, ToolkitError):
-            found.append(Drift(node.name, "server", "answers", str(answer), STATUS, is_known=False))
+            found.append(Drift(node.name, "server", "answers", str(answer), is_known=False))
             continue
         if not state.closed_for:
             declared = expected_parameters(inventory) if state.is_standby else declared_parameters(access, node)
@@ -87,7 +82,9 @@ def describe_drift(access: Access) -> tuple[str, ...]:
     """Describe each drift in a sentence. If the servers cannot be queried, return that error instead."""
     try:
         with Fleet(access) as fleet:
-            return tuple(str(drift) for drift in server_drift(fleet, access, look(fleet, access.inventory)))
+            observation = look(fleet, access.inventory)
+            problems = (problem.text for problem in find_problems(observation, access.inventory))
+            return (*problems, *map(str, settings_drift(fleet, access, observation)))
     except ToolkitError as error:
         return (str(error),)
 

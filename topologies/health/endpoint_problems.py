@@ -1,18 +1,12 @@
 """Finds out where an endpoint leads, by connecting through it as a client does."""
 
-from collections.abc import Iterator
-
 import redis
 
 from topologies.health.observation import Observation
-from topologies.health.problem_types import PlainProblem, Problem
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import IDENTITY_PARAMETER, identity
 from topologies.stack.endpoint_entry import EndpointEntry, Purpose
 from topologies.stack.inventory import Access
-
-ENDPOINT = "endpoint"
-"""The kind of problem; part of the `--json` output."""
 
 
 def node_behind(access: Access, entry: EndpointEntry, purpose: Purpose = "write") -> str | None:
@@ -36,9 +30,8 @@ def misrouting(access: Access, entry: EndpointEntry, primary: str) -> str | None
     return None if found == primary else f"{where} leads to {found or 'another server'}, but {primary} is primary"
 
 
-def endpoint_problems(access: Access, observation: Observation) -> Iterator[Problem]:
-    """Endpoints that do not lead to the primary. Without exactly one, the nodes have the problem."""
+def misrouted_endpoints(access: Access, observation: Observation) -> dict[str, str]:
+    """What is wrong with each endpoint that does not lead to the primary. Without exactly one, the nodes have the problem."""
     primaries = [node.name for node in observation.nodes if node.is_primary]
-    for entry in access.inventory.endpoints if len(primaries) == 1 else ():
-        if problem := misrouting(access, entry, primaries[0]):
-            yield PlainProblem(ENDPOINT, (entry.name,), problem)
+    entries = access.inventory.endpoints if len(primaries) == 1 else ()
+    return {entry.name: problem for entry in entries if (problem := misrouting(access, entry, primaries[0]))}

@@ -6,7 +6,7 @@ A server copies its libraries to its replicas and to nobody else, so a call fail
 from dataclasses import dataclass
 
 from topologies.health.observation import Observation
-from topologies.health.problem_types import UP, StackState
+from topologies.health.problem_types import StackState
 from topologies.health.shards import live_shards
 from topologies.stack.inventory import Inventory
 
@@ -25,10 +25,6 @@ class LibraryDifference:
     @property
     def nodes(self) -> tuple[str, ...]:
         return tuple(self.versions) if self.is_ambiguous else self.missing_on
-
-    @property
-    def remedy(self) -> str:
-        return "FUNCTION LOAD REPLACE on every primary" if self.is_ambiguous else UP
 
     @property
     def is_ambiguous(self) -> bool:

@@ -5,17 +5,16 @@ These problems do not keep `up` from restarting nodes, so they are not among the
 
 from collections.abc import Iterator
 
-from topologies.health.cluster_problems import SPREAD
 from topologies.health.hosts import majority_warnings, shared_hosts, voting_primaries
 from topologies.health.observation import Observation, declared_min_replicas
 from topologies.health.problem_types import PlainProblem, Problem
 from topologies.health.shards import live_shards
 from topologies.health.slots import ClusterSlots, cluster_slots
+from topologies.next_steps import as_message
 from topologies.plural import plural
 from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
 
-RESHARD = "redis-topologies reshard --stack {stack}"
 WHY_THREE = "a failover needs the votes of more than half of them, so the loss of one primary would stop the whole cluster"
 
 
@@ -34,12 +33,12 @@ def failover_problems(observation: Observation, inventory: Inventory) -> Iterato
     voters = voting_primaries(observation)
     if lacks_voters(inventory, len(voters)):
         text = f"slots are owned by only {plural(len(voters), 'shard')}, and {WHY_THREE}"
-        yield PlainProblem("too_few_voters", voters, text, remedy=RESHARD)
+        yield PlainProblem("too_few_voters", voters, text)
     for shard in live_shards(observation, inventory).values():
         owners = tuple(name for name in voters if name in shard.primaries)
         if len(owners) > 1 and not slots.claimed_twice:
             text = f"{' and '.join(owners)} of shard {shard.number} each own slots, so none can be a replica of another"
-            yield PlainProblem("split_shard", owners, text, remedy=RESHARD)
+            yield PlainProblem("split_shard", owners, text)
     yield from _too_few_replicas(slots, voters)
 
 
@@ -52,9 +51,10 @@ def _too_few_replicas(slots: ClusterSlots, primaries: tuple[str, ...]) -> Iterat
         if 0 < count < inventory.replicas and count <= needed:
             who = "it refuses writes" if count < needed else "its successor would refuse writes"
             text = (
-                f"{name} has {count} of {inventory.replicas} replicas and replication.min_replicas_to_write is {needed}, so {who}"
+                f"{name} has {count} of {plural(inventory.replicas, 'replica')} and replication.min_replicas_to_write is "
+                f"{needed}, so {who}"
             )
-            yield PlainProblem("too_few_replicas", (name,), text, remedy=SPREAD)
+            yield PlainProblem("too_few_replicas", (name,), text)
 
 
 def host_loss_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
@@ -67,4 +67,4 @@ def host_loss_problems(observation: Observation, inventory: Inventory) -> Iterat
     shards = live_shards(observation, inventory).values()
     if any(len({inventory.node(name).docker_host for name in shard.nodes}) == 1 for shard in shards):
         warnings += shared_hosts(observation, inventory)
-    yield from (PlainProblem("host_loss", (), warning.partition("; `")[0], remedy=SPREAD) for warning in warnings)
+    yield from (PlainProblem("host_loss", (), as_message(warning).reason) for warning in warnings)

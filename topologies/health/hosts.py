@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from topologies.health.observation import Observation
 from topologies.health.problem_types import PlainProblem
 from topologies.health.shards import live_shards
+from topologies.next_steps import Remedy, advised
 from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
-
-RETURN = "start that host again: its nodes join by themselves; redis-topologies hosts check --stack {stack}"
 
 
 def silent_host_names(observation: Observation, inventory: Inventory) -> tuple[str, ...]:
@@ -23,7 +22,7 @@ def silent_hosts(observation: Observation, inventory: Inventory) -> tuple[PlainP
     if len(inventory.docker_hosts) == 1 or not observation.answering:
         return ()
     return tuple(
-        PlainProblem("silent", names, f"no node on host {host} answers: {', '.join(names)}", remedy=RETURN)
+        PlainProblem("silent", names, f"no node on host {host} answers: {', '.join(names)}")
         for host in silent_host_names(observation, inventory)
         if (names := tuple(node.name for node in inventory.nodes if node.docker_host == host))
     )
@@ -43,17 +42,16 @@ def majority_warnings(observation: Observation, inventory: Inventory) -> Iterato
     voters = inventory.sentinels or [inventory.node(name) for name in voting_primaries(observation)]
     for host, count in Counter(node.docker_host for node in voters).items():
         if not survives_loss(len(voters), count):
-            remedy = (
-                "" if inventory.sentinels else f"; `redis-topologies hosts spread --stack {inventory.stack}` spreads them again"
-            )
-            if not survives_any_host(len(voters), len(inventory.docker_hosts)):
-                remedy = "; only another host can change that"
             kind = "sentinels" if inventory.sentinels else "primaries"
-            yield f"host {host} has {count} of {len(voters)} {kind}, so its loss would stop all failovers{remedy}"
+            text = f"host {host} has {count} of {len(voters)} {kind}, so its loss would stop all failovers"
+            if not survives_any_host(len(voters), len(inventory.docker_hosts)):
+                yield f"{text}; only another host can change that"
+            else:
+                yield text if inventory.sentinels else advised(text, Remedy.SPREAD(inventory.stack))
             return
     if found := way_out_of_zone(observation, inventory):
-        remedy = f"`redis-topologies hosts spread --stack {inventory.stack}` spreads them again"
-        yield f"zone {found[0]} has most of the primaries, so its loss would stop all failovers; {remedy}"
+        text = f"zone {found[0]} has most of the primaries, so its loss would stop all failovers"
+        yield advised(text, Remedy.SPREAD(inventory.stack))
 
 
 def way_out_of_zone(observation: Observation, inventory: Inventory) -> tuple[str, str] | None:
@@ -89,8 +87,5 @@ def shared_hosts(observation: Observation, inventory: Inventory) -> Iterator[str
             by_host.setdefault(inventory.node(name).docker_host, []).append(name)
         for host, names in by_host.items():
             if len(names) > 1:
-                yield (
-                    f"{' and '.join(names)}, copies of shard {shard.number}, share host {host}; "
-                    "`redis-topologies hosts spread --stack "
-                    f"{inventory.stack}` separates them"
-                )
+                text = f"{' and '.join(names)}, copies of shard {shard.number}, share host {host}"
+                yield advised(text, Remedy.SPREAD(inventory.stack))

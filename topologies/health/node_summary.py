@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from topologies.health.observation import PLACEHOLDER, NodeState, Observation, lag_bytes
+from topologies.health.replication_problems import lagging_replicas, sentinel_view_problems
 from topologies.health.shards import live_shards
-from topologies.health.verdict import node_health
 from topologies.servers.replies import format_slots, slot_total
 from topologies.stack.inventory import Inventory, NodeEntry
 
@@ -51,6 +51,29 @@ def describe_persistence(state: NodeState) -> str | None:
         return f"{kind}, {failed} failed"
     running = "rewrite" if kept.rewrite_in_progress else "snapshot" if kept.save_in_progress else ""
     return f"{kind}, {running} running" if running else f"{kind}, ok"
+
+
+def node_health(observation: Observation, inventory: Inventory, name: str) -> str:
+    """One or two words about one node, for tables."""
+    node = observation.of(name)
+    link = node.replication
+    broken = link is not None and link.role == "replica" and not link.link_up
+    primaries = tuple(node.name for node in observation.nodes if node.is_primary)
+    view = None if observation.is_standby else node.sentinel
+    checks = (
+        (node.foreign, "not ours"),
+        (not node.reachable, "unreachable"),
+        (node.loading, "loading"),
+        (node.info is not None and not node.info.persistence.is_ok, "cannot persist"),
+        (node.is_unplaced, "blank"),
+        (node.is_primary and node.unconfirmed, "refuses writes"),
+        (broken and link is not None and link.sync_in_progress, "synchronising"),
+        (broken, "link down"),
+        (any(problem.nodes[0] == name for problem in lagging_replicas(observation, inventory)), "lagging"),
+        (node.cluster is not None and not node.cluster.state_ok, "cluster fail"),
+        (view is not None and any(sentinel_view_problems(name, view, inventory, primaries)), "incomplete view"),
+    )
+    return next((word for is_so, word in checks if is_so), "ok")
 
 
 def summarize_nodes(observation: Observation, inventory: Inventory) -> list[NodeSummary]:

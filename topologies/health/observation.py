@@ -1,12 +1,13 @@
 """Observes a running stack: queries all nodes in parallel, with a timeout, and returns an immutable value.
 
-Read-only. `problems.py` interprets the result.
+Read-only. `diagnosis.py` interprets the result.
 """
 
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from topologies import real_time as time
 from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
@@ -15,6 +16,7 @@ from topologies.next_steps import Message, Remedy, advised, as_message, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
 from topologies.servers.replies import (
+    NEVER_SYNCHRONISED,
     ClusterNode,
     OpenSlot,
     Replication,
@@ -34,6 +36,9 @@ from topologies.servers.replies import (
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate
 from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
+
+if TYPE_CHECKING:
+    from topologies.hosts.node_volumes import Volume
 
 OBSERVE_SECONDS = 4.0
 """Timeout for one observation: more than the connect and command timeouts together."""
@@ -123,7 +128,7 @@ class NodeState:
     replica-priority is 0, normally because it has not synced yet. `libraries`: a cluster node's function libraries, each with a
     digest of its code. `closed_for`: the backup of an unfinished restore, which locks applications out. `forgets_at_stop`:
     persistence is off. `certificate`: the one it serves; None without TLS. `withholds_copies`: a cluster node that started
-    without slots begins no full sync (topologies/node/blank_member.sh).
+    without slots begins no full sync (topologies/node/blank_member.sh). `volume` is None unless `with_volumes` has read it.
     """
 
     name: str
@@ -139,6 +144,7 @@ class NodeState:
     libraries: Mapping[str, str] = field(default_factory=dict)
     certificate: ServedCertificate | None = None
     withholds_copies: bool = False
+    volume: "Volume | None" = None
 
     @property
     def reachable(self) -> bool:
@@ -174,6 +180,23 @@ class NodeState:
         return link is not None and (link.primary_address, link.primary_port) == PLACEHOLDER and not link.is_standby
 
     @property
+    def is_blank(self) -> bool:
+        """It answers, and has neither keys nor a role: it is new, or has lost its volume."""
+        has_no_role = self.is_unplaced if self.cluster is None else self.cluster.me.is_primary and not self.cluster.slots
+        return has_no_role and not self.keys and not self.loading
+
+    @property
+    def is_gone(self) -> bool:
+        """Its volume is known not to exist."""
+        return not self.reachable and self.volume is not None and self.volume.is_gone
+
+    @property
+    def holds_data(self) -> bool:
+        """It has keys, or a copy of a primary that had none."""
+        link = self.replication
+        return self.keys > 0 or (link is not None and not self.is_unplaced and link.offset > NEVER_SYNCHRONISED)
+
+    @property
     def is_standby(self) -> bool:
         return self.replication is not None and self.replication.is_standby
 
@@ -201,6 +224,9 @@ class Observation:
     def of(self, name: str) -> NodeState:
         """The state of the node called `name`; it is in the inventory that was observed."""
         return self._by_name[name]
+
+    def data_nodes(self, inventory: Inventory) -> list[NodeState]:
+        return [self.of(node.name) for node in inventory.data_nodes]
 
     @property
     def answering(self) -> tuple[NodeState, ...]:

@@ -1,21 +1,24 @@
 """Finds a stack's problems in a single observation. Pure.
 
-`examination.py` adds drift from the spec. Cluster repair uses the more detailed `cluster_problems.diagnose`.
+`diagnosis.py` sorts them into causes and symptoms. Cluster repair uses the more detailed `cluster_problems.repairable`.
 """
 
 from collections.abc import Iterator
 
 from topologies.health.certificates import certificate_problems
-from topologies.health.cluster_problems import SPREAD, cluster_problems
+from topologies.health.cluster_problems import cluster_problems
 from topologies.health.functions import library_differences
 from topologies.health.guarantees import failover_problems
 from topologies.health.hosts import silent_hosts
 from topologies.health.observation import NodeState, Observation, closed_reason
 from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.health.replication_problems import replication_problems, sentinel_problems
-from topologies.health.standby_problems import link_problems, role_problems
-from topologies.servers.capacity import more_memory
-from topologies.servers.closed_for_restore import is_for_migration
+from topologies.health.replication_problems import (
+    lagging_replicas,
+    replication_problems,
+    sentinel_problems,
+    standby_link_problems,
+    standby_role_problems,
+)
 from topologies.stack.inventory import Inventory
 
 WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)
@@ -24,29 +27,17 @@ WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)
 def find_problems(observation: Observation, inventory: Inventory) -> tuple[Problem, ...]:
     """Return all problems, the most severe first."""
     found: list[Problem] = []
-    closed = tuple(node.name for node in observation.closed_nodes)
-    if observation.has_opened_primaries:
-        found.append(PlainProblem("closed", closed, closed_reason(observation)))
-    elif closed:
-        name = next(iter(observation.closed_nodes)).closed_for
-        remedy = (
-            "redis-topologies migrate run --stack {stack}"
-            if is_for_migration(name)
-            else "redis-topologies restore --stack {stack}"
-        )
-        found.append(PlainProblem("closed", closed, closed_reason(observation), StackState.DOWN, remedy))
-    found += failover_problems(observation, inventory)  # first: their advice must be followed before `up` can help
+    if closed := tuple(node.name for node in observation.closed_nodes):
+        state = StackState.DEGRADED if observation.has_opened_primaries else StackState.DOWN
+        found.append(PlainProblem("closed", closed, closed_reason(observation).reason, state))
+    found += failover_problems(observation, inventory)
     found += shape_problems(observation, inventory)
-    found += (
-        _full_memory(node.name, max(node.info.used_memory_bytes, node.info.maxmemory_bytes))
-        for node in observation.nodes
-        if node.is_primary and node.info and node.info.is_full
-    )
-    found += link_problems(observation)
+    full = (node.name for node in observation.nodes if node.is_primary and node.info and node.info.is_full)
+    found += (PlainProblem("full", (name,), f"{name} refuses writes, because its memory is full") for name in full)
+    found += standby_link_problems(observation)
     found += library_differences(observation, inventory)
     found += certificate_problems(observation)
-    # `hosts spread` refuses until the other problems are gone.
-    return tuple(sorted(found, key=lambda problem: (WORST_FIRST.index(problem.state), problem.remedy == SPREAD)))
+    return tuple(sorted(found, key=lambda problem: WORST_FIRST.index(problem.state)))
 
 
 def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Problem, ...]:
@@ -58,23 +49,16 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
     on_silent_hosts = {name for problem in hosts for name in problem.nodes}
     others = (node for node in observation.nodes if node.name not in on_silent_hosts)
     found: list[Problem] = [*hosts, *(problem for node in others for problem in _node_problems(node))]
+    found += lagging_replicas(observation, inventory)
     if inventory.topology == "cluster":
         found += cluster_problems(observation, inventory)
     elif observation.is_standby:
-        found += role_problems(observation)
+        found += standby_role_problems(observation)
     else:
         found += replication_problems(observation, inventory)
     if inventory.sentinels and not observation.is_standby:
         found += sentinel_problems(observation, inventory)
     return tuple(sorted(found, key=lambda problem: WORST_FIRST.index(problem.state)))
-
-
-def _full_memory(name: str, used_bytes: int) -> Problem:
-    remedy = (
-        "delete keys, or give the nodes twice the memory: "
-        f"{more_memory('STACK', used_bytes).command().replace('STACK', '{stack}')}"
-    )
-    return PlainProblem("full", (name,), f"{name} refuses writes, because its memory is full", remedy=remedy)
 
 
 def _node_problems(node: NodeState) -> Iterator[Problem]:

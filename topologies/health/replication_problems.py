@@ -1,17 +1,19 @@
-"""Finds problems of a primary, its replicas and its sentinels, outside a cluster. Pure."""
+"""Finds problems of primaries, replicas, sentinels and the nodes of a standby. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from topologies.health.observation import NodeState, Observation, SentinelView
-from topologies.health.problem_types import CLUSTER_TAKEOVER, UP, PlainProblem, Problem, StackState, with_remedy
+from topologies.health.problem_types import PlainProblem, Problem, StackState
 from topologies.health.shards import live_shards
+from topologies.plural import plural
 from topologies.stack.inventory import Inventory
 
-SWITCHOVER = "redis-topologies switchover --stack {stack} --accept-loss"
+SILENT_SECONDS = 5
+"""A replica acknowledges every second. After this long without that, it does not count as in sync."""
 
 
 def replication_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
-    """Check that exactly one node is a writable primary and that all others replicate it."""
+    """Outside a cluster, check that exactly one node is a writable primary and that all others replicate it."""
     (shard,) = live_shards(observation, inventory).values()
     data = [observation.of(name) for name in shard.nodes]
     if len(shard.primaries) > 1:
@@ -49,30 +51,30 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
     if all(node.is_stale for node in holders) and any(not node.is_unplaced for node in holders):
         names = tuple(node.name for node in holders)
         text = f"there is no primary; not in sync since the start, and so not promoted: {', '.join(names)}"
-        remedy = f"{UP}; if the primary is lost for good: {SWITCHOVER}" if silent else SWITCHOVER
-        return PlainProblem("no_primary", names, text, StackState.DOWN, remedy)
+        return PlainProblem("no_primary", names, text, StackState.DOWN)
     if blank:
         text = f"there is no primary; without a role yet: {', '.join(blank)}"
         return PlainProblem("no_primary", blank, text, StackState.DOWN)
-    remedy = SWITCHOVER if silent and _needs_takeover(inventory) else UP
-    return PlainProblem("no_primary", (), "there is no primary", StackState.DOWN, remedy)
+    return PlainProblem("no_primary", (), "there is no primary", StackState.DOWN)
 
 
-def with_takeover_first(problems: Sequence[Problem], observation: Observation) -> tuple[Problem, ...]:
-    """Take `up` out of all advice while it would only refuse: every copy is there, and a person must choose the primary."""
-    takeover = next((problem.remedy for problem in problems if problem.remedy in (SWITCHOVER, CLUSTER_TAKEOVER)), None)
-    if takeover is None or not all(node.reachable for node in observation.nodes):
-        return tuple(problems)
-    return tuple(with_remedy(one, takeover) if one.remedy == UP else one for one in problems)
+def lagging_replicas(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
+    """Replicas whose link looks up although nothing passes, as when packets are dropped. Servers notice after repl-timeout."""
+    for primary in observation.nodes:
+        for seen in primary.replication.replicas if primary.replication else ():
+            entry = inventory.at(seen.address) if seen.state == "online" and seen.silent_seconds >= SILENT_SECONDS else None
+            if entry and (link := observation.of(entry.name).replication) and link.link_up:
+                text = f"{entry.name} has not answered its primary {primary.name} for {seen.silent_seconds} s"
+                yield PlainProblem("lagging", (entry.name, primary.name), text)
 
 
-def _needs_takeover(inventory: Inventory) -> bool:
-    """Whether to suggest a takeover: the primary's host may be lost, or the primary, lacking an AOF, waits at startup.
-
-    Otherwise restarting it is better, because a takeover loses unreplicated writes.
-    """
-    waits = inventory.topology == "replication" and inventory.parameters["data"]["appendonly"] == "no"
-    return bool(inventory.replicas) and (waits or inventory.is_on_hosts)
+def url_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
+    """Report if the published URL of a plain replication does not point to its primary."""
+    published = inventory.published_primary
+    primaries = [node.name for node in observation.nodes if node.is_primary]
+    if published and len(primaries) == 1 and published not in primaries:
+        text = f"the url of the output `connection` leads to {published}, but {primaries[0]} is primary"
+        yield PlainProblem("published_url", (published,), text)
 
 
 def is_chained(followed: NodeState, primary: str, inventory: Inventory) -> bool:
@@ -101,6 +103,29 @@ def _replica_problems(
             return
         text = f"{node.name} follows {whom}, not the primary {', '.join(primaries) or '(none)'}"
         yield PlainProblem("wrong_primary", (node.name,), text)
+
+
+# A standby
+
+
+def standby_role_problems(observation: Observation) -> Iterator[Problem]:
+    for node in observation.nodes:
+        if node.sentinel and node.sentinel.watched:
+            yield PlainProblem("sentinel_view", (node.name,), f"{node.name} watches a node of a standby, and could promote it")
+        elif node.is_unplaced:
+            yield PlainProblem("blank", (node.name,), f"{node.name} is blank and has no role yet")
+        elif node.info and not node.is_standby:
+            yield PlainProblem("no_primary", (node.name,), f"{node.name} has no primary, and is not part of the standby")
+
+
+def standby_link_problems(observation: Observation) -> Iterator[Problem]:
+    """These do not block `up`: a standby can be changed while its source is away."""
+    for node in observation.nodes if observation.is_standby else ():
+        if node.is_standby and (link := node.replication) and not node.follows_other_site:
+            lag = link.standby_lag_seconds
+            doing = "lags behind" if link.link_up else "is copying" if link.sync_in_progress else "has no link to"
+            age = "its lag is unknown" if lag is None else f"it may lack the writes of the last {lag} s"
+            yield PlainProblem("standby_link", (node.name,), f"{node.name} {doing} the other site; {age}")
 
 
 # Sentinels
@@ -133,12 +158,14 @@ def sentinel_view_problems(name: str, view: SentinelView, inventory: Inventory, 
         yield f"{name} watches {label} as primary"
     if view.watched.is_down:
         yield f"{name} sees the primary {label} as down"
-    if view.quorum_problem:
-        yield f"{name} has no quorum: {view.quorum_problem}"
     for kind, seen, wanted in (
-        ("replicas", view.replicas, len(inventory.data_nodes) - 1),
-        ("other sentinels", view.peers, len(inventory.sentinels) - 1),
+        ("replica", view.replicas, len(inventory.data_nodes) - 1),
+        ("other sentinel", view.peers, len(inventory.sentinels) - 1),
     ):
         alive = sum(1 for entry in seen if not entry.is_down)
         if alive != wanted or len(seen) != wanted:
-            yield f"{name} sees {alive} of {wanted} {kind}" + (f" and {len(seen) - alive} dead" if len(seen) > alive else "")
+            yield f"{name} sees {alive} of {plural(wanted, kind)}" + (
+                f" and {len(seen) - alive} dead" if len(seen) > alive else ""
+            )
+    if view.quorum_problem:
+        yield f"{name} reaches too few sentinels for a failover"

@@ -7,15 +7,14 @@ counters also count backups and slow clients.
 import logging
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
 from topologies.byte_sizes import write_bytes
 from topologies.health.observation import Observation, lag_bytes
-from topologies.health.problem_types import UP, StackState
-from topologies.health.verdict import StackVerdict
 from topologies.hosts.node_logs import LogLine, NodeLogs
 from topologies.hosts.stack_engines import StackEngines
+from topologies.next_steps import Advice, Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
 
 LOG_LINES = 500
@@ -31,15 +30,13 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True)
 class SyncLoop:
-    """A replica in a full-sync loop, as a `Problem`. `failed_at` is the Unix time of the last failure."""
+    """A replica in a full-sync loop. `failed_at` is the Unix time of the last failure, and `cure` the edit that ends it."""
 
-    kind = "sync_loop"
-    state = StackState.DEGRADED
     replica: str
     primary: str
     failed_at: float
     cause: str
-    remedy: str
+    cure: str
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -49,16 +46,8 @@ class SyncLoop:
     def text(self) -> str:
         return f"{self.replica} is in a full-sync loop with {self.primary}: {self.cause}"
 
-
-def with_sync_loops(judged: StackVerdict, observation: Observation, inventory: Inventory) -> StackVerdict:
-    """Replace the generic link problem of each looping replica with its SyncLoop."""
-    loops = find_sync_loops(observation, inventory, StackEngines(inventory))
-    looping = {loop.replica for loop in loops}
-    others = [problem for problem in judged.problems if problem.kind != "link" or looping.isdisjoint(problem.nodes)]
-    worse = [problem for problem in others if problem.state != SyncLoop.state]
-    return (
-        replace(judged, problems=(*worse, *loops, *(problem for problem in others if problem not in worse))) if loops else judged
-    )
+    def advice(self, stack: str) -> Advice:
+        return Remedy.UP(stack, first=self.cure) if self.cure else Remedy.LOGS(stack)
 
 
 def find_sync_loops(observation: Observation, inventory: Inventory, engines: StackEngines) -> list[SyncLoop]:
@@ -92,22 +81,23 @@ def loop_in(
     if failed_at := _last_if_recurring(overflows, now):
         limit = write_bytes(inventory.declared.replication.replica_buffer)
         cause = f"the writes during each copy overflow its output buffer (replication.replica_buffer is {limit})"
-        remedy = f"raise replication.replica_buffer in the spec, or write less; then {UP}"
-        return SyncLoop(replica.name, primary.name, failed_at, cause, remedy)
+        return SyncLoop(
+            replica.name, primary.name, failed_at, cause, "raise replication.replica_buffer in the spec, or write less"
+        )
     own = [line for line in lines if line.node == replica.name]
     since = max((line.timestamp for line in own if FRESH_START.search(line.text)), default="")
     retries = [line for line in own if line.timestamp > since and ATTEMPT.search(line.text)][1:]
     if failed_at := _last_if_recurring(retries, now):
         last_attempt = [line for line in lines if retries[-2].timestamp <= line.timestamp <= retries[-1].timestamp]
-        return SyncLoop(replica.name, primary.name, failed_at, *_cause_and_remedy(last_attempt))
+        return SyncLoop(replica.name, primary.name, failed_at, *_cause_and_cure(last_attempt))
     return None
 
 
-def _cause_and_remedy(attempt: Sequence[LogLine]) -> tuple[str, str]:
+def _cause_and_cure(attempt: Sequence[LogLine]) -> tuple[str, str]:
     warnings = [f'{line.node} logs "{match[1]}"' for line in attempt if (match := WARNING.match(line.text))]
     if any(re.search("Timeout receiving|timedout replica", warning) for warning in warnings):
-        return "each copy stalls for longer than repl-timeout", f"raise parameters.repl-timeout in the spec; then {UP}"
-    return next(iter(warnings), "each copy breaks off"), "redis-topologies logs --stack {stack}"
+        return "each copy stalls for longer than repl-timeout", "raise parameters.repl-timeout in the spec"
+    return next(iter(warnings), "each copy breaks off"), ""
 
 
 def _last_if_recurring(failures: Sequence[LogLine], now: float) -> float | None:

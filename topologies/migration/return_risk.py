@@ -10,6 +10,7 @@ from topologies.migration.source_server import Login, SourceConnection, SourceSe
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.stream_commands import Key
 from topologies.migration.target import stack_as_source
+from topologies.plural import plural
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 from topologies.stack.inventory import Access
 
@@ -39,7 +40,7 @@ def return_risk(stack: str, source: str, keys: int, source_keys: int, accepts: b
     if accepts:
         return f"{source} accepts writes again, probably since a restart"
     if keys < source_keys * FEWEST:
-        return f"stack {stack} holds {keys:,} keys, and {source} {source_keys:,}"
+        return f"stack {stack} holds {plural(keys, 'key')}, and {source} {source_keys:,}"
     return ""
 
 

@@ -16,8 +16,8 @@ from docker.errors import DockerException
 
 from topologies.byte_sizes import MIB, format_bytes
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
-from topologies.health.container_comparison import FIXED, declared_container, live_container
 from topologies.hosts.agent_engine import this_engine
+from topologies.hosts.container_comparison import FIXED, declared_container, live_container
 from topologies.hosts.docker_cli import require_no_other_context
 from topologies.hosts.docker_client import address_of, clients_of, is_local
 from topologies.hosts.docker_context import is_same_address

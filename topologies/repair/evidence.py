@@ -7,11 +7,13 @@ from functools import cached_property
 from topologies.converge.converge import refuse_strangers
 from topologies.converge.silent_nodes import given_up, hangs
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.cluster_problems import Evidence, diagnose
+from topologies.health.cluster_problems import Evidence
+from topologies.health.gather import with_volumes
 from topologies.health.observation import Observation, look
-from topologies.health.problem_types import ClusterProblem, InterruptedReshard
 from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
 from topologies.hosts.node_containers import Containers
+from topologies.repair.findings import repairable
+from topologies.repair.problem_types import ClusterProblem
 from topologies.reshard.journal import Journal, JournalState
 from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink
@@ -30,7 +32,7 @@ class CloserLook:
 
     @cached_property
     def problems(self) -> tuple[ClusterProblem, ...]:
-        return diagnose(self.slots, self.evidence)
+        return repairable(self.slots, self.evidence)
 
     @property
     def ids(self) -> dict[str, str]:
@@ -41,6 +43,8 @@ class CloserLook:
 def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:
     """Observe the cluster and count its keys. Raises NotOurs for a foreign server, Busy while closed for a restore."""
     slots = cluster_slots(look(fleet, access.inventory), access.inventory)
+    if slots.unserved:  # a stale replica may have to take over
+        slots = cluster_slots(with_volumes(slots.observation, access.inventory), access.inventory)
     refuse_strangers(slots.observation)
     slots.observation.require_open("a repair")
     if not slots.primaries:
@@ -62,7 +66,7 @@ def evidence_of(
         owners = ((slot, slots.owners.get(slot)) for slot in move.slots)
         noted += [HalfMovedSlot(slot, owner, target) for slot, owner in owners if owner not in (None, target)]
     entry = journal.entry if journal else None
-    unfinished = InterruptedReshard(entry.by, entry.since, entry.goal) if entry else None
+    unfinished = (entry.by, entry.since, entry.goal) if entry else None
     return Evidence(keys, tuple(noted), unfinished, hung)
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.problem_types import MisplacedKeys
+from topologies.repair.problem_types import MisplacedKeys
 from topologies.reshard.migrate import migrate_command
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand, worked

@@ -13,24 +13,20 @@ from dataclasses import dataclass
 from typing import Literal
 
 from topologies.converge.actions import Action, Word
-from topologies.health.examination import CONTAINER_DRIFT
+from topologies.health.diagnosis import Diagnosis
 from topologies.health.functions import LibraryDifference
-from topologies.health.problem_types import (
-    UP,
+from topologies.health.problem_types import SlotsClaimedTwice, SlotsWithoutPrimary, UnassignedSlots, UnfinishedSlotMove, shorten
+from topologies.next_steps import Remedy, advised
+from topologies.plural import plural
+from topologies.repair.problem_types import (
     ClusterProblem,
     ForeignNode,
     InterruptedReshard,
     MisplacedKeys,
     MissingPeer,
     OutdatedSlotMap,
-    Problem,
-    SlotsClaimedTwice,
-    SlotsWithoutPrimary,
     StaleNodeEntry,
-    UnassignedSlots,
-    UnfinishedSlotMove,
     UnreachableNode,
-    shorten,
 )
 from topologies.servers.replies import ranges_of
 from topologies.stack.inventory import Inventory
@@ -39,7 +35,6 @@ Stage = Literal["restart", "takeover", "yield", "meet", "assign", "convince", "h
 ORDER: tuple[Stage, ...] = (
     "restart", "takeover", "yield", "meet", "assign", "convince", "home", "finish", "forget", "functions", "converge",
 )  # fmt: skip
-CONSENT = "--accept-loss"
 
 RepairableProblem = ClusterProblem | LibraryDifference
 
@@ -97,18 +92,21 @@ def plan_repair(
     return RepairPlan(tuple(sorted(steps, key=lambda step: ORDER.index(step.stage))), tuple(held_back))
 
 
-def plan_convergence(problems: Sequence[Problem], stack: str) -> RepairPlan:
-    """The step for problems that need no other: roles, replication, users and parameters. The rest is left to its remedy."""
-    is_silent = any(problem.kind in ("silent", "no_answer") for problem in problems)
-    own = [] if is_silent else [problem for problem in problems if problem.remedy == UP and problem.kind != CONTAINER_DRIFT]
-    held_back = (f"{one.text}. What helps: {one.remedy.format(stack=stack)}" for one in problems if one not in own)
+def plan_convergence(diagnosis: Diagnosis, stack: str) -> RepairPlan:
+    """The step for the causes that `up` would end without Pulumi: roles, replication, users and parameters."""
+    is_silent = any(problem.kind in ("silent", "no_answer") for problem in diagnosis.problems)
+    own = [
+        cause
+        for cause in diagnosis.causes
+        if cause.advice == (Remedy.UP(stack),) and cause.problems[0].kind != "container_drift" and not is_silent
+    ]
     step = Step("converge", "roles, replication, users and parameters are set as declared")
-    return RepairPlan((step,) if own else (), tuple(held_back))
+    return RepairPlan((step,) if own else (), tuple(cause.message for cause in diagnosis.causes if cause not in own))
 
 
 def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str:
     if isinstance(problem, UnreachableNode):
-        return f"{problem.text}. Start it: `redis-topologies up --stack {stack}`"
+        return advised(problem.text, Remedy.UP(stack, when="to start it"))
     return (
         f"{problem.text}. Nothing is changed until they are apart: stop that node, or separate the two networks, then send "
         f"CLUSTER FORGET {problem.node_id} to every node of stack {stack}"
@@ -118,31 +116,27 @@ def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str:
 def _why_held_back(problem: RepairableProblem, stack: str, accept_loss: bool) -> str | None:
     """Why nothing is done about a problem; None when something is."""
     if isinstance(problem, LibraryDifference) and problem.is_ambiguous:
-        return f"{problem.text}. Load the right version with {problem.remedy}"
+        return f"{problem.text}. Load the right version with FUNCTION LOAD REPLACE on every primary"
     if isinstance(problem, SlotsWithoutPrimary) and not problem.replicas:
-        return f"{problem.text}, and no replica of it answers. Bring one of them back: `redis-topologies up --stack {stack}`"
+        return advised(f"{problem.text}, and no replica of it answers", Remedy.UP(stack, when="to bring one of them back"))
     if accept_loss:
         return None
     if isinstance(problem, SlotsWithoutPrimary):
         return _why_not_promoted(problem, stack)
     if isinstance(problem, UnassignedSlots) and problem.lost_with:
-        return (
-            f"{problem.text}. Bring back its volume or restore a backup; {CONSENT} gives the slots, empty, to {problem.owner}, "
-            "so that clients can write to them again"
-        )
+        empty = Remedy.REPAIR_WITH_LOSS(stack, when=f"to let {problem.owner} serve them empty", gives_up="their keys")
+        return advised(f"{problem.text}. Bring back its volume or restore a backup", empty)
     return None
 
 
 def _why_not_promoted(problem: SlotsWithoutPrimary, stack: str) -> str | None:
     """Why a replica takes over only with consent; None when it holds the newest copy that exists."""
-    best, forced = problem.replicas[0][0], f"`redis-topologies repair --stack {stack} {CONSENT}`"
+    lacks = f"the writes that {problem.replicas[0][0]} lacks"
     if not problem.is_replaced:
-        return (
-            f"{problem.text}. `redis-topologies up --stack {stack}` starts the missing nodes, and keeps the newest copy. If they "
-            f"are gone for good, the writes that only they have are lost, and {forced} promotes {best}"
-        )
+        up = Remedy.UP(stack, when="to start the missing nodes and keep the newest copy")
+        return advised(problem.text, up, Remedy.REPAIR_WITH_LOSS(stack, when="if they are gone for good", gives_up=lacks))
     if problem.is_outdated:
-        return f"{problem.text}. Unless the primary's volume comes back, those writes are lost, and {forced} promotes {best}"
+        return advised(problem.text, Remedy.REPAIR_WITH_LOSS(stack, when="if the primary's volume is lost", gives_up=lacks))
     return None
 
 
@@ -165,7 +159,9 @@ def _steps(problem: RepairableProblem, inventory: Inventory, ids: Mapping[str, s
             meet: tuple[Word, ...] = ("CLUSTER", "MEET", entry.address, entry.port, *([entry.bus_port] if entry.bus_port else []))
             yield Step("meet", f"{node} is introduced to {other}", (Action(node, (meet,), None),))
         case UnassignedSlots(owner=owner, slots=slots):
-            text = f"{owner} gets slots {shorten(slots)}" + (f" with {problem.keys:,} keys" if problem.keys else ", empty")
+            text = f"{owner} gets slots {shorten(slots)}" + (
+                f" with {plural(problem.keys, 'key')}" if problem.keys else ", empty"
+            )
             claims = tuple(("CLUSTER", "SETSLOT", slot, "NODE", ids[owner]) for slot in slots)
             yield Step("assign", text, (Action(owner, (*claims, ("CLUSTER", "BUMPEPOCH")), None),))
         case OutdatedSlotMap(owner=owner, slots=slots):
@@ -173,7 +169,8 @@ def _steps(problem: RepairableProblem, inventory: Inventory, ids: Mapping[str, s
             yield Step("convince", text, (Action(owner, (("CLUSTER", "BUMPEPOCH"),), None),))
         case MisplacedKeys(node=node, owner=owner, slots=slots):
             text = (
-                f"{problem.keys:,} keys of slots {shorten(slots)} move from {node} to {owner}, which owns these slots; copies of "
+                f"{plural(problem.keys, 'key')} of slots {shorten(slots)} move from {node} to {owner}, which owns these slots; "
+                "copies of "
                 f"keys that {owner} has are deleted from {node}"
             )
             yield Step("home", text, misplaced=problem)

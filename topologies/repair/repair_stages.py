@@ -19,16 +19,18 @@ from topologies.converge.hand_back import hand_back
 from topologies.converge.lost_data import settle_lost_data
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import Busy, CheckFailed, ToolkitError
-from topologies.health.examination import examine
+from topologies.health.diagnosis import diagnose
 from topologies.health.functions import library_differences
+from topologies.health.gather import gather
 from topologies.health.observation import Observation, look
-from topologies.health.problem_types import PASSING, MissingPeer, Problem, SlotsWithoutPrimary, UnreachableNode
+from topologies.health.problem_types import Problem, SlotsWithoutPrimary
 from topologies.health.problems import shape_problems
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
 from topologies.repair.evidence import CloserLook, look_closer
 from topologies.repair.misplaced_keys import move_misplaced_keys
 from topologies.repair.plan import RepairPlan, Step, plan_convergence, plan_repair
+from topologies.repair.problem_types import PASSING, MissingPeer, UnreachableNode
 from topologies.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.reshard.move_slots import Watch, resume
 from topologies.servers.node_connections import Fleet
@@ -100,8 +102,12 @@ def _assess_replication(access: Access) -> Assessment:
         observation = look(fleet, access.inventory)
         refuse_strangers(observation)
         observation.require_open("a repair")
-        problems = examine(fleet, access, observation).problems
-    return Assessment(problems, plan_convergence(problems, access.inventory.stack))
+        return _assess_by_diagnosis(fleet, access, observation)
+
+
+def _assess_by_diagnosis(fleet: Fleet, access: Access, observation: Observation) -> Assessment:
+    diagnosis = diagnose(gather(fleet, access, observation))
+    return Assessment(diagnosis.problems, plan_convergence(diagnosis, access.inventory.stack))
 
 
 def _repair_replication(access: Access, record: "_Record", report: Report, show: Callable[[Assessment], None]) -> RepairResult:
@@ -157,8 +163,7 @@ class _ClusterRepair:
                 if structural := (*latest.problems, *library_differences(observation, inventory)):
                     return Assessment(structural, plan_repair(structural, inventory, latest.ids, self._accept_loss))
                 if waited >= SETTLE_SECONDS or not shape_problems(observation, inventory):
-                    others = examine(self._fleet, self._access, observation).problems
-                    return Assessment(others, plan_convergence(others, inventory.stack))
+                    return _assess_by_diagnosis(self._fleet, self._access, observation)
             time.sleep(POLL_SECONDS)
 
     def repair(self, show: Callable[[Assessment], None]) -> RepairResult:

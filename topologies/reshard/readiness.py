@@ -7,15 +7,12 @@ from collections.abc import Iterable
 
 from topologies.next_steps import Remedy, advised
 from topologies.reshard.slot_plan import Move
-from topologies.servers.node_connections import Fleet, Refused
-
-WRITE_NOTHING = "#!lua flags=allow-oom\nreturn 1"
-"""A server treats this script as a write. Memory is judged by `cost.py`."""
+from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Refused
 
 
 def refusing_targets(fleet: Fleet, moves: Iterable[Move], stack: str) -> tuple[str, ...]:
     """One sentence for each target that refuses writes, with the way out. Raises Unreachable."""
-    answers = {name: fleet.links[name].ask_all([("EVAL", WRITE_NOTHING, 0)])[0] for name in sorted({m.target for m in moves})}
+    answers = {name: fleet.links[name].ask_all([WRITE_NOTHING])[0] for name in sorted({m.target for m in moves})}
     return tuple(
         advised(
             f"{name} refuses writes ({str(answer).rstrip('.')})",

@@ -17,6 +17,7 @@ from typing import Any
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
+from topologies.plural import plural
 from topologies.reshard.slot_link import SlotLink
 from topologies.reshard.slot_plan import Move
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
@@ -61,7 +62,7 @@ def _require_empty(source: KeyLink, slots: Sequence[int]) -> None:
     A server deletes the keys of a slot as soon as it hears of another owner.
     """
     if left := count_keys(source, slots):
-        raise Unreachable(f"{source.node.name} still holds {sum(left.values()):,} keys of slots {shorten(left)}")
+        raise Unreachable(f"{source.node.name} still holds {plural(sum(left.values()), 'key')} of slots {shorten(left)}")
 
 
 def _require_primary(link: KeyLink) -> None:

@@ -87,6 +87,8 @@ def identity(stack: str, node: str) -> str:
     return f"{IDENTITY_PREFIX}{stack}/{node}"
 
 
+WRITE_NOTHING = ("EVAL", "#!lua flags=allow-oom\nreturn 1", 0)
+"""A server accepts this script only when it would accept a write. Full memory does not count."""
 FREE_PORT = "stop what listens there, or give the stack another network.port_base"
 """What a person must do about a server that is not of the stack."""
 

@@ -7,6 +7,7 @@ do not know. Redis's own words end here: `master` becomes primary, `slave` becom
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
+from itertools import chain
 from typing import Literal
 
 from topologies.errors import ToolkitError
@@ -93,12 +94,16 @@ class Shard:
 
 @dataclass(frozen=True)
 class ConnectedReplica:
-    """A replica as its primary sees it; `state` is `online` once it follows the stream of writes."""
+    """A replica as its primary sees it; `state` is `online` once it follows the stream of writes.
+
+    `silent_seconds` have passed since its last acknowledgement, which it sends every second.
+    """
 
     address: str
     port: int
     state: str
     offset: int
+    silent_seconds: int = 0
 
 
 @dataclass(frozen=True)
@@ -123,6 +128,7 @@ class Replication:
     has_never_synced: bool = False
     is_standby: bool = False
     standby_lag_seconds: int | None = None
+    link_down_seconds: int = 0
 
 
 @dataclass(frozen=True)
@@ -137,6 +143,7 @@ class Persistence:
     rewrite_in_progress: bool
     save_in_progress: bool
     changes_since_save: int
+    log_bytes: int = 0
 
     @property
     def is_ok(self) -> bool:
@@ -257,6 +264,7 @@ def server_info(answer: str) -> ServerInfo:
             rewrite_in_progress=fields.get("aof_rewrite_in_progress") == "1",
             save_in_progress=fields.get("rdb_bgsave_in_progress") == "1",
             changes_since_save=int(fields.get("rdb_changes_since_last_save", "0")),
+            log_bytes=int(fields.get("aof_current_size", "0")),
         ),
         replication=_replication(fields),
         function_libraries=int(fields.get("number_of_libraries", "0")),
@@ -304,7 +312,13 @@ def _replication(fields: dict[str, str]) -> Replication:
             offset=int(fields.get("master_repl_offset", "0")),
             replication_id=fields.get("master_replid", ""),
             replicas=tuple(
-                ConnectedReplica(r.get("ip", ""), int(r.get("port", "0")), r.get("state", ""), int(r.get("offset", "0")))
+                ConnectedReplica(
+                    r.get("ip", ""),
+                    int(r.get("port", "0")),
+                    r.get("state", ""),
+                    int(r.get("offset", "0")),
+                    int(r.get("lag", "0")),
+                )
                 for r in replicas
                 if not r.get("ip", "").startswith(STANDBY_PREFIX)
             ),
@@ -322,6 +336,7 @@ def _replication(fields: dict[str, str]) -> Replication:
         link_up=fields.get("master_link_status") == "up",
         sync_in_progress=fields.get("master_sync_in_progress") == "1",
         has_never_synced=fields.get("master_link_down_since_seconds") == "-1",
+        link_down_seconds=max(0, int(fields.get("master_link_down_since_seconds", "0"))),
         is_standby=is_standby,
         standby_lag_seconds=priority - 1 if is_standby and priority else None,
     )
@@ -449,12 +464,14 @@ def normalise(ranges: Iterable[tuple[int, int]]) -> Slots:
 
 def ranges_of(slots: Iterable[int]) -> Slots:
     """Single slots as ranges: 5, 7, 6 -> ((5, 7),)."""
-    return normalise((slot, slot) for slot in slots)
+    found = set(slots)
+    firsts, lasts = sorted(found.difference([slot + 1 for slot in found])), sorted(found.difference([slot - 1 for slot in found]))
+    return tuple(zip(firsts, lasts, strict=True))
 
 
 def slots_in(ranges: Iterable[Iterable[int]]) -> tuple[int, ...]:
     """Ranges as single slots, in order."""
-    return tuple(slot for first, last in sorted(tuple(r) for r in ranges) for slot in range(first, last + 1))
+    return tuple(chain.from_iterable(range(first, last + 1) for first, last in sorted(map(tuple, ranges))))
 
 
 def slot_total(slots: Slots) -> int:

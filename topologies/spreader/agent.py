@@ -13,9 +13,9 @@ from pathlib import Path
 from topologies.errors import ToolkitError
 from topologies.health.hosts import majority_warnings, silent_host_names
 from topologies.health.observation import Observation, look
-from topologies.health.primary_spread import uneven_primaries
 from topologies.health.problems import shape_problems
 from topologies.health.shards import live_shard_of
+from topologies.primary_spread import uneven_primaries
 from topologies.servers.announcements import OPERATION, SPREADING, announce, is_announced
 from topologies.servers.node_connections import Fleet
 from topologies.spreader.steadiness import Steadiness

@@ -3,19 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from topologies.health.copies import Copy, ranked
 from topologies.health.observation import NodeState, Observation
-
-ACCEPT = (
-    "to go on with the standby's data and give up what the other site holds: "
-    "`redis-topologies promote --stack {stack} --accept-loss`; "
-    "to give up the standby's data: `redis-topologies up --stack {stack} --accept-loss`"
-)
-REFUSALS = {
-    "older": ("the other site came back with older or much less data", ACCEPT),
-    "newer": ("the other site has a newer engine", "set the same engine.version, then `redis-topologies up --stack {stack}`"),
-    "unsaved": ("its own data cannot be kept aside", "free some disk space; see `redis-topologies logs --stack {stack}`"),
-}
-"""Reason and remedy for each decision of topologies/node/standby.sh that needs a person."""
 
 
 @dataclass(frozen=True)
@@ -65,23 +54,21 @@ def knowing_last_promotion(records: Mapping[str, Record]) -> list[str]:
 def best_copy(observation: Observation, records: Mapping[str, Record], preferred: str | None) -> str | None:
     """The node to promote without the other site; None when none has a whole copy.
 
-    Offsets compare only within one history. The history of a node that has refused older data wins, and otherwise that of the
-    node that was in sync last.
+    The history of a node that has refused older data wins.
     """
     nodes = [node for node in observation.nodes if node.name in records and node.is_standby and not node.loading]
     nodes = [node for node in nodes if node.keys or (records[node.name].synced_at and not node.is_stale)]
     if not nodes:
         return None
 
-    def place(node: NodeState) -> tuple[str, int]:
+    def copy_of(node: NodeState) -> Copy:
         record, link = records[node.name], node.replication
-        return (link.replication_id, link.offset) if link and not link.has_never_synced else (record.history, record.position)
+        place = (link.replication_id, link.offset) if link and not link.has_never_synced else (record.history, record.position)
+        return Copy(node, *place, observation.at - record.synced_at, record.has_refused_data, _has_all(node))
 
-    newest = max(nodes, key=lambda node: (records[node.name].has_refused_data, records[node.name].synced_at))
-    peers = [node for node in nodes if place(node)[0] == place(newest)[0]]
-    # After a restart, a node without an append-only file has less than it recorded.
-    return max(peers, key=lambda node: (_has_all(node), place(node)[1], not node.is_stale, node.name == preferred)).name
+    return ranked(map(copy_of, sorted(nodes, key=lambda node: node.name != preferred)))[0].name
 
 
 def _has_all(node: NodeState) -> bool:
+    """After a restart, a node without an append-only file has less than it recorded."""
     return not node.is_stale or (node.info is not None and node.info.persistence.aof_enabled)

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from topologies.health.observation import Observation
-from topologies.next_steps import Advice, Remedy
+from topologies.health.site_causes import both_writable
+from topologies.next_steps import Message
 from topologies.standby.record import Record
 from topologies.standby.site import Site, answering
 
@@ -49,22 +50,8 @@ class TwoPrimaries:
         return self.latest and (self.other if self.latest == self.stack else self.stack)
 
     @property
-    def text(self) -> str:
-        which = f"{self.outdated} is the outdated one" if self.latest else "neither has recorded a promotion"
-        return f"both sites have a primary, and {which}"
-
-    @property
-    def advice(self) -> tuple[Advice, ...]:
-        if self.latest is None:
-            return tuple(
-                Remedy.PROMOTE_WITH_LOSS(site, when=f"if the data of {site} counts") for site in (self.stack, self.other)
-            )
-        return (
-            Remedy.PROMOTE(self.latest, when=f"to make {self.outdated} a standby and keep its data aside"),
-            Remedy.PROMOTE_WITH_LOSS(
-                self.outdated, when=f"to go on with {self.outdated} instead", gives_up=f"the writes of {self.latest}"
-            ),
-        )
+    def message(self) -> Message:
+        return both_writable(self.stack, self.other, self.latest)
 
 
 def compare_sites(stack: str, records: Mapping[str, Record], other: Site, there: Observation) -> TwoPrimaries | None:

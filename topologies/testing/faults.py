@@ -21,7 +21,7 @@ from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.errors import ToolkitError, UsageError
-from topologies.health.endpoint_problems import endpoint_problems
+from topologies.health.endpoint_problems import misrouted_endpoints
 from topologies.health.observation import Observation, look, observe
 from topologies.health.problems import shape_problems
 from topologies.plan.stop_order import stop_order
@@ -172,8 +172,10 @@ class ActiveFaults:
     def _problem(self) -> str | None:
         """Return the first problem of the nodes or the endpoint. Effects of a test's data, such as full memory, are ignored."""
         observation = observe(self._access)
-        problems = shape_problems(observation, self._access.inventory) or endpoint_problems(self._access, observation)
-        return next((problem.text for problem in problems), None) or unanswered_ping(observation)
+        problems = [problem.text for problem in shape_problems(observation, self._access.inventory)]
+        return next(iter(problems or misrouted_endpoints(self._access, observation).values()), None) or unanswered_ping(
+            observation
+        )
 
     def _take_away(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
         self._away.update(fault.names)

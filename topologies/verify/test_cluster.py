@@ -5,7 +5,7 @@ from itertools import count
 import pytest
 from redis.crc import key_slot
 
-from topologies.health.cluster_problems import SPREAD
+from topologies.next_steps import Remedy
 from topologies.servers.application_client import TopologyClient
 from topologies.servers.replies import (
     SLOT_COUNT,
@@ -82,7 +82,7 @@ def test_every_primary_has_its_declared_number_of_replicas(data_node: Subject, i
     nodes = view(data_node)
     following = {node.node_id: [other for other in nodes if other.primary_id == node.node_id] for node in nodes if node.slots}
     counts = {name: len(replicas) for name, replicas in following.items()}
-    remedy = f"if the cluster has moved a replica, this returns it: {SPREAD.format(stack=inventory.stack)}"
+    remedy = f"if the cluster has moved a replica, this returns it: {Remedy.SPREAD(inventory.stack).command()}"
     assert counts == dict.fromkeys(following, inventory.replicas), remedy
 
 

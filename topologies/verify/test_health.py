@@ -2,7 +2,8 @@
 
 from collections.abc import Callable
 
-from topologies.health.examination import examine_now
+from topologies.examination import examine_now
+from topologies.health.diagnosis import diagnose
 from topologies.health.problem_types import StackState
 from topologies.hosts.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
 from topologies.stack.inventory import Access
@@ -39,8 +40,8 @@ def test_the_container_runs_and_is_not_being_restarted(node: Subject) -> None:
 
 
 def test_the_stack_as_a_whole_is_as_declared(access: Access) -> None:
-    found = examine_now(access)
-    assert found.state is StackState.OK, f"{found.state}: {'; '.join(found.reasons)}"
+    found = diagnose(examine_now(access))
+    assert found.state is StackState.OK, f"{found.state}: {'. '.join(cause.message for cause in found.causes)}"
 
 
 def test_what_the_machine_could_do_better_is_reported(node: Subject, record_property: Callable[[str, object], None]) -> None:

@@ -13,7 +13,7 @@ from topologies.drills.load.load_plan import Load
 from topologies.drills.run_drills import run_drill as run_definition
 from topologies.drills.runner import DrillRequest
 from topologies.endpoint.container import IMAGE
-from topologies.health.endpoint_problems import endpoint_problems
+from topologies.health.endpoint_problems import misrouted_endpoints
 from topologies.health.observation import observe
 from topologies.hosts.copy_to_volume import copy_to_volume
 
@@ -71,6 +71,6 @@ def test_a_proxy_that_checks_only_for_role_master_is_caught_and_the_endpoint_is_
         naive = NAIVE.format(password=access.credentials.password("monitor")) + servers
         copy_to_volume(stack.name, f"redis-{stack.name}-config", IMAGE, {"endpoint/haproxy.cfg": naive})
         stack.container("endpoint").restart(timeout=0)
-        wait_until("the naive proxy", lambda: "".join(map(str, endpoint_problems(access, observe(access)))), SECONDS)
+        wait_until("the naive proxy", lambda: "".join(misrouted_endpoints(access, observe(access)).values()), SECONDS)
         found = return_of_the_old_primary(access, tmp_path / "naive")
         assert found["lost"][0] is found["check split-brain"][0] is Verdict.FALSE, found

@@ -21,7 +21,7 @@ from topologies.servers.node_connections import node_client
         ),
     ],
 )
-def test_a_pause_is_a_problem_until_it_ends_and_the_probe_publishes_nothing(spec, tmp_path, pytestconfig):
+def test_a_pause_is_a_problem_until_it_ends_and_the_trial_write_changes_nothing(spec, tmp_path, pytestconfig):
     with running_stack("paused", spec, tmp_path, pytestconfig) as stack:
         access = stack.access()
         node = access.inventory.data_nodes[0]
@@ -33,4 +33,4 @@ def test_a_pause_is_a_problem_until_it_ends_and_the_probe_publishes_nothing(spec
 
             primary.execute_command("CLIENT", "UNPAUSE")
             stack.script("status").ok()
-            assert "cmdstat_publish" not in primary.info("commandstats")
+            assert (primary.dbsize(), primary.info("persistence")["rdb_changes_since_last_save"]) == (0, 0)

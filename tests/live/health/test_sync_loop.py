@@ -8,7 +8,8 @@ import pytest
 
 from tests.live.harness import deployed_stack
 from tests.live.ledger import fill, lost
-from topologies.health.examination import examine_now
+from topologies.examination import examine_now
+from topologies.health.diagnosis import diagnose
 from topologies.servers.node_connections import node_client
 from topologies.waiting import Wait
 
@@ -44,7 +45,7 @@ def test_the_loop_is_named_and_the_named_setting_ends_it(tmp_path, pytestconfig)
         ledger = fill(access, "kept", 1000)
         with node_client(access, access.inventory.node("node-1")) as primary, overflowing(primary):
             wait = Wait("the loop to be named", 60, 1)
-            while "full-sync loop" not in (line := examine_now(access).line):
+            while "full-sync loop" not in (line := diagnose(examine_now(access)).line):
                 assert wait.pause(line), stack.script("logs").text
             named = "node-2 is in a full-sync loop with node-1", "raise replication.replica_buffer"
             stack.script("status").failed(10).says(*named)

@@ -14,7 +14,7 @@ from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.health.observation import observe
-from topologies.health.stored_copies import list_kept_files
+from topologies.hosts.kept_files import list_kept_files
 
 REDIS, VALKEY = {}, {"name": "valkey", "version": "9.1"}
 AOF, RDB = {"policy": "aof"}, {"policy": "rdb"}

@@ -10,9 +10,9 @@ from redis.crc import key_slot
 
 from tests.live.bare_cluster import bare_cluster
 from topologies.health.observation import observe
-from topologies.health.problem_types import MisplacedKeys
 from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.repair.misplaced_keys import MisplacedKeysResult, move_misplaced_keys
+from topologies.repair.problem_types import MisplacedKeys
 from topologies.reshard.migrate import migrate_command
 from topologies.reshard.move_slots import carry_out
 from topologies.reshard.proposal import propose

@@ -1,7 +1,6 @@
 """`ls` shows every stack, whatever is wrong with one of them."""
 
 import json
-from contextlib import nullcontext
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -11,7 +10,7 @@ from tests.unit.observations import formed, inventory_of, observed, silent
 from topologies.commands import ls
 from topologies.commands._command import exit_code
 from topologies.errors import Unreachable
-from topologies.health.verdict import verdict
+from topologies.health.facts import Facts
 from topologies.hosts.labelled_stacks import LabelledStack
 from topologies.pulumi_cli.failures import NoStack
 
@@ -49,9 +48,7 @@ def listed(monkeypatch, capsys):
 
     monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)
     monkeypatch.setattr(ls, "noted_programs", dict)
-    monkeypatch.setattr(ls, "Fleet", nullcontext)
-    monkeypatch.setattr(ls, "look", lambda access, _inventory: access.seen)
-    monkeypatch.setattr(ls, "judge", lambda _fleet, _access, seen: verdict(seen, INVENTORY))
+    monkeypatch.setattr(ls, "examine_now", lambda access: Facts(INVENTORY, access.seen))
     return run
 
 

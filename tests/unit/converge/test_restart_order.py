@@ -89,7 +89,7 @@ def test_two_sentinels_are_never_missing_at_once() -> None:
 def test_a_sentinel_that_still_sees_a_peer_as_down_holds_the_next_one_up() -> None:
     states = watched(SENTINEL)
     states["sentinel-1"] = sentinel(SENTINEL, "sentinel-1", down=("sentinel-3",))
-    assert unsafe_to_stop(observed(SENTINEL, states), SENTINEL, "sentinel-2") == "sentinel-1 is incomplete view"
+    assert unsafe_to_stop(observed(SENTINEL, states), SENTINEL, "sentinel-2") == "sentinel-1 does not see all nodes yet"
 
 
 @pytest.mark.parametrize("name", ["node-2", "sentinel-3"])
@@ -97,7 +97,7 @@ def test_a_node_does_not_wait_for_sentinels_that_miss_this_very_node(name: str) 
     states = watched(SENTINEL) | {entry.name: sentinel(SENTINEL, entry.name, down=(name,)) for entry in SENTINEL.sentinels}
     del states[name]
     assert unsafe_to_stop(observed(SENTINEL, states), SENTINEL, name) is None
-    assert "sentinel-1 is incomplete view" in str(unsafe_to_stop(observed(SENTINEL, states), SENTINEL, "node-3"))
+    assert unsafe_to_stop(observed(SENTINEL, states), SENTINEL, "node-3") == f"{name} is unreachable"
 
 
 def test_a_node_does_not_wait_for_a_cluster_that_misses_its_slots() -> None:
@@ -105,7 +105,7 @@ def test_a_node_does_not_wait_for_a_cluster_that_misses_its_slots() -> None:
     states = {name: replace(state, cluster=replace(state.cluster, state_ok=False)) for name, state in formed(inventory).items()}
     del states["node-1-1"]
     assert unsafe_to_stop(observed(inventory, states), inventory, "node-1-1") is None
-    assert "node-3-1 is cluster fail" in str(unsafe_to_stop(observed(inventory, states), inventory, "node-2-1"))
+    assert unsafe_to_stop(observed(inventory, states), inventory, "node-2-1") == "node-1-1 is unreachable"
 
 
 def test_nodes_that_are_down_come_first_then_replicas_then_primaries() -> None:

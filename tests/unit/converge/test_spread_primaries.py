@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from tests.unit.observations import formed, inventory_of, observed
 from topologies.health.hosts import majority_warnings
-from topologies.health.primary_spread import uneven_primaries
+from topologies.primary_spread import uneven_primaries
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abcd", start=1)}
 

@@ -6,22 +6,22 @@ import pytest
 
 from tests.unit.observations import blank, inventory_of, observed, replica, server, watched
 from topologies.converge.replication import decide_replication
-from topologies.converge.successor import choose_successor
 from topologies.errors import CheckFailed
+from topologies.health.preconditions import require_successor
 
 STACK = inventory_of("replication")
 LOST = STACK.node("node-1").address
 
 
 def restarted(node, keys=10):
-    return replace(node, info=server(replace(node.replication, has_never_synced=True), keys))
+    return replace(node, info=server(replace(node.replication, has_never_synced=True, replication_id="own"), keys))
 
 
 STALE = restarted(replica("node-3", LOST, offset=900, up=False))
 
 
 def test_a_replica_that_was_in_sync_wins_over_a_higher_offset() -> None:
-    assert choose_successor([STALE, replica("node-2", LOST, 5, offset=100, up=False)], STACK).name == "node-2"
+    assert require_successor([STALE, replica("node-2", LOST, 5, offset=100, up=False)], STACK).name == "node-2"
 
 
 @pytest.mark.parametrize("topology", ["replication", "sentinel"])
@@ -33,8 +33,8 @@ def test_a_stale_replica_is_left_to_a_person(topology: str) -> None:
 
 
 def test_a_spec_may_accept_the_loss() -> None:
-    assert choose_successor([STALE], inventory_of("replication", change={"accept_loss": True})) is STALE
+    assert require_successor([STALE], inventory_of("replication", change={"accept_loss": True})) is STALE
 
 
 def test_the_only_copy_is_promoted_when_it_has_lost_its_role() -> None:
-    assert choose_successor([restarted(blank("node-1"))], inventory_of("standalone")).name == "node-1"
+    assert require_successor([restarted(blank("node-1"))], inventory_of("standalone")).name == "node-1"

@@ -6,10 +6,12 @@ import pytest
 
 from tests.unit.observations import inventory_of, observed, replica, replicated
 from topologies.health import blocked_nodes
-from topologies.health.blocked_nodes import clients_in, with_causes
+from topologies.health.blocked_nodes import clients_in
+from topologies.health.diagnosis import diagnose
+from topologies.health.facts import Facts
 from topologies.health.observation import NodeState
-from topologies.health.problem_types import UP, StackState
-from topologies.health.verdict import verdict
+from topologies.health.problem_types import StackState
+from topologies.next_steps import Remedy
 
 TABLE = """\
   sl  local_address rem_address   st
@@ -26,7 +28,7 @@ DROPPED = "node-1 at 127.0.0.1:1 is not reachable: [SSL: UNEXPECTED_EOF_WHILE_RE
 
 def judged(inventory, error, others=()):
     seen = observed(inventory, {**dict(others), "node-1": NodeState("node-1", problem=error)})
-    return with_causes(verdict(seen, inventory), seen, inventory)
+    return diagnose(Facts(inventory, seen, blocked=tuple(blocked_nodes.blocked_nodes(seen, inventory))))
 
 
 def test_clients_are_counted_by_address_while_a_server_listens():
@@ -42,9 +44,10 @@ def test_a_blocked_primary_is_not_to_be_taken_over(kind):
     }
     found = judged(inventory, BUSY.format(kind), others)
     assert (found.state, found.reasons[0]) == (StackState.DOWN, "node-1 is blocked by a script that does not end")
-    remedy = next(problem.remedy for problem in found.problems if problem.kind == "no_primary")
-    assert f"--node node-1 {kind} KILL" in remedy
-    assert f"docker restart -t 0 {inventory.node('node-1').container}" in remedy
+    assert [step.command() for step in found.advice] == [
+        f"redis-topologies cli --stack shop --node node-1 {kind} KILL",
+        f"docker restart -t 0 {inventory.node('node-1').container}",
+    ]
 
 
 @pytest.mark.parametrize(("clients", "kind"), [(Counter({"10.213.7.200": 28}), "maxclients"), (Counter(), "no_answer")])
@@ -54,4 +57,4 @@ def test_a_dropped_connection_means_maxclients_only_where_a_server_listens(monke
     found = judged(inventory_of("standalone"), DROPPED)
     assert (found.state, found.problems[0].kind) == (StackState.UNKNOWN, kind)
     assert ("28 of 28 come from 10.213.7.200" in found.line) == bool(clients)
-    assert (UP in {problem.remedy for problem in found.problems}) != bool(clients)
+    assert (Remedy.UP("shop") in found.advice) != bool(clients)

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import inventory_of, observed, primary
+from topologies.health.diagnosis import verdict
 from topologies.health.drift import certificate_drift
 from topologies.health.problem_types import StackState
-from topologies.health.verdict import verdict
 from topologies.security.certificate_lifetimes import alarm_time, renewal_time
 from topologies.servers.tls_handshake import ServedCertificate
 
@@ -23,7 +23,7 @@ STACK = inventory_of("standalone", tls="required")
             365,
             10,
             StackState.OK,
-            "the certificate of node-1 will expire on 1970-01-11 00:00 UTC; renew with `redis-topologies up --stack shop`",
+            "the certificate of node-1 will expire on 1970-01-11 00:00 UTC; to renew, run `redis-topologies up --stack shop`",
         ),
         (365, -1, StackState.DOWN, "the certificate of node-1 expired on"),
         (365, 400, StackState.DOWN, "the certificate of node-1 will be valid from 1970-02-05 00:00 UTC on"),

@@ -7,9 +7,10 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.health.container_comparison import declared_container, live_container
-from topologies.health.drift import UP, Drift, parameter_drift
+from topologies.health.drift import Drift, parameter_drift
 from topologies.health.parameters import declared_parameters
+from topologies.hosts.container_comparison import declared_container, live_container
+from topologies.next_steps import Remedy
 from topologies.node.engine_defaults import undeclared
 from topologies.security.acl_rules import DATA_NODES
 from topologies.servers.acl_users import User, declared_user, live_user, user_problems
@@ -46,7 +47,7 @@ def test_a_parameter_set_by_hand_is_drift_whether_declared_or_not(name: str, liv
 def test_a_wrong_announced_address_is_set_back_as_a_parameter_is() -> None:
     (found,) = parameter_drift(NODE, DECLARED, LIVE | {"cluster-announce-ip": "192.0.2.1"})
     assert found.declared == NODE.address
-    assert found.remedy == UP
+    assert found.advice("shop") == (Remedy.UP("shop"),)
 
 
 def test_the_password_of_a_replica_is_compared_and_never_shown() -> None:

@@ -5,9 +5,10 @@ import pytest
 from tests.unit.cluster_views import formed as simulated
 from tests.unit.cluster_views import refresh
 from tests.unit.observations import blank_member, formed, grouped, identifier, inventory_of, observed, with_line
+from topologies.health.diagnosis import diagnose, verdict
+from topologies.health.facts import Facts
 from topologies.health.guarantees import failover_problems, host_loss_problems, lacks_voters
-from topologies.health.problem_types import UP
-from topologies.health.problems import find_problems
+from topologies.next_steps import Remedy
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 ON_HOSTS = inventory_of("cluster", tls="required", hosts=HOSTS)
@@ -24,7 +25,7 @@ def test_a_shard_without_slots_leaves_too_few_primaries_to_vote():
     refresh(cluster)
     (problem,) = failover_problems(cluster.observe(), cluster.inventory)
     assert (problem.kind, problem.nodes) == ("too_few_voters", ("node-1-1", "node-2-1"))
-    assert problem.remedy == "redis-topologies reshard --stack {stack}"
+    assert verdict(cluster.observe(), cluster.inventory).advice == (Remedy.RESHARD("shop"),)
 
 
 def test_a_replica_that_was_given_slots_has_to_give_them_away():
@@ -61,24 +62,24 @@ def test_a_blank_node_must_join_before_slots_can_move():
     states = grouped(inventory, own_primaries(inventory) | {"node-3-1": "node-1-1", "node-3-2": "node-1-1"})
     assert [problem.kind for problem in failover_problems(observed(inventory, states), inventory)] == ["too_few_voters"]
     states["node-1-2"] = blank_member(inventory, "node-1-2", "f" * 40)
-    assert find_problems(observed(inventory, states), inventory)[0].remedy == UP
+    assert verdict(observed(inventory, states), inventory).advice == (Remedy.UP("shop"),)
 
 
 def test_other_problems_are_repaired_before_replicas_are_moved():
     inventory = inventory_of("cluster", replicas=2, replication={"min_replicas_to_write": 1})
     states = grouped(inventory, own_primaries(inventory) | {"node-1-3": "node-2-1"})
     states["node-3-2"] = with_line(states["node-3-2"], identifier("node-1-1"), connected=False)
-    problems = find_problems(observed(inventory, states), inventory)
-    assert (problems[0].remedy, problems[-1].kind) == (UP, "too_few_replicas")
+    found = verdict(observed(inventory, states), inventory)
+    assert (found.advice, found.problems[-1].kind) == ((Remedy.UP("shop"),), "too_few_replicas")
 
 
 def test_a_host_with_most_primaries_is_a_problem():
     assert list(host_loss_problems(observed(ON_HOSTS, formed(ON_HOSTS)), ON_HOSTS)) == []
     host = ON_HOSTS.node("node-1-1").docker_host
     promoted = next(node for node in ON_HOSTS.data_nodes if node.docker_host == host and node.shard != 1)
-    (problem,) = host_loss_problems(observed(ON_HOSTS, formed(ON_HOSTS, {promoted.shard: promoted.name})), ON_HOSTS)
-    assert problem.text == f"host {host} has 2 of 3 primaries, so its loss would stop all failovers"
-    assert problem.remedy == "redis-topologies hosts spread --stack {stack}"
+    found = diagnose(Facts(ON_HOSTS, observed(ON_HOSTS, formed(ON_HOSTS, {promoted.shard: promoted.name}))))
+    assert found.line == f"degraded: host {host} has 2 of 3 primaries, so its loss would stop all failovers"
+    assert (found.advice, found.warnings) == ((Remedy.SPREAD("shop"),), ())
 
 
 def test_a_shard_with_all_copies_on_one_host_is_a_problem():

@@ -1,8 +1,10 @@
 """A host that is down, and one that would take the majority with it."""
 
 from tests.unit.observations import formed, grouped, inventory_of, observed, primary, replica
+from topologies.health.diagnosis import verdict
 from topologies.health.hosts import majority_warnings, shared_hosts, silent_hosts
 from topologies.health.problems import find_problems
+from topologies.next_steps import Remedy
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 SPREAD = inventory_of("sentinel", tls="required", hosts=HOSTS)
@@ -44,13 +46,12 @@ def test_a_replica_that_was_moved_to_the_host_of_its_primary_is_a_warning() -> N
     moved = next(node for node in CLUSTER.data_nodes if node.docker_host == host and node.shard != 1)
     exchanged = primary_of | {moved.name: "node-1-1", "node-1-2": f"node-{moved.shard}-1"}
     first, *_ = shared_hosts(observed(CLUSTER, grouped(CLUSTER, exchanged)), CLUSTER)
-    assert first.startswith(f"node-1-1 and {moved.name}, copies of shard 1, share host {host}; `redis-topologies hosts spread")
+    assert first.startswith(
+        f"node-1-1 and {moved.name}, copies of shard 1, share host {host}; run `redis-topologies hosts spread"
+    )
 
 
 def test_a_shard_whose_replica_was_moved_away_gets_it_back_by_a_command() -> None:
     primary_of = {node.name: f"node-{node.shard}-1" for node in CLUSTER.data_nodes} | {"node-1-2": "node-3-1"}
-    (problem,) = find_problems(observed(CLUSTER, grouped(CLUSTER, primary_of)), CLUSTER)
-    assert (problem.text.split(":")[0], problem.remedy) == (
-        "no replica follows node-1-1",
-        "redis-topologies hosts spread --stack {stack}",
-    )
+    found = verdict(observed(CLUSTER, grouped(CLUSTER, primary_of)), CLUSTER)
+    assert (found.reasons[0].split(":")[0], found.advice) == ("no replica follows node-1-1", (Remedy.SPREAD("shop"),))

@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from tests.advice_reader import commands_in
 from tests.unit.cluster_views import formed, refresh
 from tests.unit.observations import blank, inventory_of, observed, replica
 from topologies.backup.docker_objects import home_volume
-from topologies.health import lost_shards as module
-from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_shards, with_lost_shards
-from topologies.health.verdict import verdict
+from topologies.health.diagnosis import diagnose
+from topologies.health.facts import Facts
+from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_shards
+from topologies.hosts.node_volumes import Volume
 
 SHARD_2 = ("node-2-1", "node-2-2")
 
@@ -67,14 +67,13 @@ def test_without_shards_one_copy_of_any_age_is_enough():
         (False, ["up --stack shop --accept-loss"]),
     ],
 )
-def test_the_only_advice_is_to_restore_or_to_give_the_data_up(monkeypatch, has_backups, commands):
+def test_the_only_advice_is_to_restore_or_to_give_the_data_up(has_backups, commands):
     cluster = without(*SHARD_2)
-    monkeypatch.setattr(module, "nodes_without_volume", lambda *_: set(SHARD_2))
-    monkeypatch.setattr(module, "may_have_backups", lambda _: has_backups)
-    judged = with_lost_shards(verdict(cluster.observe(), cluster.inventory), cluster.observe(), cluster.inventory)
+    seen = cluster.observe()
+    seen = replace(seen, nodes=tuple(replace(node, volume=Volume(is_gone=node.name in SHARD_2)) for node in seen.nodes))
+    judged = diagnose(Facts(cluster.inventory, seen, may_have_backups=has_backups))
     assert judged.line.startswith("down: no copy of the data of shard 2 is left")
-    advice = commands_in(*(problem.remedy.format(stack="shop") for problem in judged.problems))
-    assert [step.removeprefix("redis-topologies ") for step in advice] == commands
+    assert [step.command().removeprefix("redis-topologies ") for step in judged.advice] == commands
 
 
 @pytest.mark.parametrize(("closed", "option"), [(SHARD_2, " --shard 2"), (("node-1-1", *SHARD_2, "node-3-2"), "")])
@@ -82,7 +81,7 @@ def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(cl
     cluster = formed()
     seen = cluster.observe()
     seen = replace(seen, nodes=tuple(replace(node, closed_for="b") if node.name in closed else node for node in seen.nodes))
-    assert continued_restore(seen, cluster.inventory) == f"redis-topologies restore --stack {{stack}}{option}"
+    assert continued_restore(seen, cluster.inventory).command() == f"redis-topologies restore --stack shop{option}"
 
 
 def test_backups_are_looked_for_where_they_leave_their_password():

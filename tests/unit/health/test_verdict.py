@@ -22,9 +22,10 @@ from tests.unit.observations import (
     watched,
     with_line,
 )
+from topologies.health.diagnosis import Diagnosis, verdict
+from topologies.health.node_summary import node_health
 from topologies.health.observation import NodeState, lag_bytes
 from topologies.health.problem_types import StackState
-from topologies.health.verdict import StackVerdict, node_health, verdict
 from topologies.servers.replies import OpenSlot, SentinelEntry
 from topologies.stack.inventory import Inventory
 
@@ -33,7 +34,7 @@ SENTINEL = inventory_of("sentinel")
 CLUSTER = inventory_of("cluster")
 
 
-def judge(inventory: Inventory, states: dict[str, NodeState]) -> StackVerdict:
+def judge(inventory: Inventory, states: dict[str, NodeState]) -> Diagnosis:
     return verdict(observed(inventory, states), inventory)
 
 
@@ -75,7 +76,7 @@ def test_a_stranger_in_place_of_a_replica_leaves_the_state_unknown() -> None:
 
 def test_blank_nodes_without_a_primary_are_down() -> None:
     found = judge(REPLICATION, {name: blank(name) for name in ("node-1", "node-2", "node-3")})
-    assert (found.state, found.reasons[0]) == (StackState.DOWN, "there is no primary; without a role yet: node-1, node-2, node-3")
+    assert (found.state, found.reasons[1]) == (StackState.DOWN, "there is no primary; without a role yet: node-1, node-2, node-3")
 
 
 def test_two_primaries_are_named() -> None:
@@ -199,7 +200,7 @@ def test_less_than_half_of_the_sentinels_cannot_fail_over() -> None:
 
 def test_blank_cluster_nodes_are_down_because_nothing_is_formed() -> None:
     found = judge(CLUSTER, {n.name: blank_member(CLUSTER, n.name) for n in CLUSTER.nodes})
-    assert (found.state, found.reasons[0].split(":")[0]) == (StackState.DOWN, "the cluster is not formed")
+    assert (found.state, found.reasons[1].split(":")[0]) == (StackState.DOWN, "the cluster is not formed")
 
 
 def test_a_dead_primary_takes_its_slots_down() -> None:
@@ -211,7 +212,7 @@ def test_a_dead_primary_takes_its_slots_down() -> None:
     states["node-1-2"] = replace(follower, info=replace(follower.info, replication=lost))
     found = judge(CLUSTER, states)
     assert found.state is StackState.DOWN
-    assert found.reasons[0] == "5461 slots are not served: 0-5460"
+    assert found.reasons[1] == "5461 slots are not served: 0-5460"
     assert "node-1-2 has no connection to its primary node-1-1" in found.reasons
 
 

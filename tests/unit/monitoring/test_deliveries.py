@@ -4,11 +4,13 @@ import json
 
 import pytest
 
-from topologies.health.verdict import StackVerdict
+from tests.unit.observations import inventory_of, observed, replicated
+from topologies.health.diagnosis import diagnose
+from topologies.health.facts import Facts
 from topologies.monitoring.deliveries import Deliveries, Delivery
 from topologies.monitoring.notifications import State, outcome
-from topologies.monitoring.problems import with_state
 from topologies.monitoring.receivers import split
+from topologies.monitoring.stack_facts import add_state
 
 BLOCK = {"webhook_configs": [{"url": "http://h/s3cret"}], "slack_configs": [{"api_url": "http://h/other"}]}
 GIVEN_UP = "notify retry canceled due to unrecoverable error after 1 attempts"
@@ -81,6 +83,7 @@ def test_a_receiver_that_fails_degrades_the_stack_and_a_silence_is_a_warning():
     matchers = [{"name": "stack", "value": "shop"}, {"name": "alertname", "value": "RedisTestAlert", "isEqual": False}]
     silence = {"id": "1", "matchers": matchers, "status": {"state": "active"}, "endsAt": "2030-01-02T03:04:05Z"}
     state = State(registration="x", alerts=[], silences=[silence], deliveries={"slack": Delivery(1, "400"), "email": Delivery()})
-    judged = with_state(StackVerdict(()), state)
+    inventory = inventory_of("replication")
+    judged = diagnose(add_state(Facts(inventory, observed(inventory, replicated(inventory))), state))
     assert judged.line == "degraded: alerts do not reach slack: 400"
     assert judged.warnings == ("all alerts are silenced until 2030-01-02 03:04 UTC",)

@@ -17,10 +17,10 @@ from tests.unit.observations import (
 )
 from topologies.health.cluster_problems import Evidence
 from topologies.health.observation import ClusterView, NodeState, Observation
-from topologies.health.problem_types import ClusterProblem
 from topologies.health.slots import cluster_slots
 from topologies.repair.evidence import CloserLook, evidence_of
 from topologies.repair.plan import RepairPlan, plan_repair
+from topologies.repair.problem_types import ClusterProblem
 from topologies.reshard.journal import JournalEntry, JournalState
 from topologies.reshard.slot_plan import Move
 from topologies.servers.replies import SLOT_COUNT, OpenSlot, slots_in
@@ -235,7 +235,7 @@ def test_a_replica_that_was_never_in_sync_replaces_an_empty_primary_only_with_co
     never = replace(info.replication, link_up=False, has_never_synced=True)
     states["node-1-2"] = replace(states["node-1-2"], info=replace(info, replication=never))
     seen = picture(states)
-    assert seen.problems[0].remedy.endswith("repair --stack {stack} --accept-loss")
+    assert seen.problems[0].is_outdated
     assert plan(seen).steps == ()
     assert commands(plan(seen, accept_loss=True)) == [("node-1-2", "CLUSTER FAILOVER FORCE")]
 
@@ -310,8 +310,8 @@ def test_every_finding_says_what_it_is_about() -> None:
     marked(states, ONE, OpenSlot(7, "migrating", identifier(TWO)))
     seen = picture(states, {ONE: {6000: 2}})
     texts: list[ClusterProblem] = list(seen.problems)
-    assert [(finding.kind, finding.nodes) for finding in texts] == [("orphans", (ONE, TWO)), ("open", (ONE, TWO))]
-    assert "2 keys of slots 6000" in texts[0].text
+    assert [(finding.kind, finding.nodes) for finding in texts] == [("open", (ONE, TWO)), ("orphans", (ONE, TWO))]
+    assert "2 keys of slots 6000" in texts[1].text
     assert slots_in([(7, 7)]) == (7,)
 
 

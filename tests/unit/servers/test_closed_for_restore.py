@@ -16,11 +16,12 @@ from tests.unit.observations import blank, formed, inventory_of, observed, repli
 from topologies.converge import closed_nodes
 from topologies.converge.closed_nodes import replica_changes
 from topologies.errors import Busy, CheckFailed, HoldsData, Unreachable
+from topologies.health.diagnosis import verdict
 from topologies.health.observation import Observation
 from topologies.health.problem_types import StackState
 from topologies.health.problems import shape_problems
-from topologies.health.verdict import verdict
 from topologies.hosts.node_containers import Containers
+from topologies.next_steps import Remedy
 from topologies.servers.closed_for_restore import closed_for, is_given_up, with_closed_for
 from topologies.servers.declared_users import restore_users, users_of
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Link, identity, identity_problem
@@ -314,7 +315,7 @@ def test_nobody_is_told_to_restore_again_over_a_primary_that_is_open() -> None:
     states = replicated(INVENTORY)
     found = verdict(observed(INVENTORY, {**states, "node-2": replace(states["node-2"], closed_for=BACKUP)}), INVENTORY)
     assert found.state is StackState.DEGRADED
-    assert "run `redis-topologies up" in found.reasons[0]
+    assert [step.remedy for step in found.advice] == [Remedy.UP]
 
 
 @pytest.mark.parametrize("topology", ["replication", "cluster"])

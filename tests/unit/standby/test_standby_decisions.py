@@ -4,22 +4,20 @@ from dataclasses import replace
 
 import pytest
 
-from tests.advice_reader import commands_in
 from tests.unit.observations import blank, inventory_of, observed, primary, replica, sentinel, server, watched
 from topologies.converge.converge import decide
 from topologies.converge.standby_links import require_no_copy
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
+from topologies.health.diagnosis import diagnose, verdict
+from topologies.health.facts import Facts, OtherSite
 from topologies.health.observation import NodeState
-from topologies.health.problem_types import PlainProblem
 from topologies.health.problems import shape_problems
-from topologies.health.verdict import verdict
 from topologies.promotion import obstacle
 from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.standby import StandbyOf
 from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.problems import copy_elsewhere, missing_primary
 from topologies.standby.record import Record, best_copy, knowing_last_promotion, parse_record
 from topologies.standby.source import read_source
 from topologies.standby.two_primaries import TwoPrimaries, claim_of
@@ -179,7 +177,7 @@ def test_of_two_writable_sites_only_the_one_promoted_last_may_win(own, other, ou
     both, writable = between(own, other), site(primary("node-1", keys=5))
     assert both.outdated == outdated
     assert (obstacle(writable, writable, both) is None) == (outdated == "dr")
-    assert [bool(step.gives_up) for step in both.advice] == [outdated is None, True]
+    assert [bool(step.gives_up) for step in both.message.advice] == [outdated is None, True]
 
 
 def test_a_planned_promotion_waits_for_a_failover_at_the_source():
@@ -208,8 +206,13 @@ def test_a_blank_source_starts_only_if_its_standby_is_known_to_be_empty():
     ],
 )
 def test_a_site_without_volumes_is_sent_to_the_copy_at_the_other_site(there, command):
-    problem = copy_elsewhere(PlainProblem("lost_data", NAMES, "no copy is left"), site(*there))
-    assert commands_in(problem.remedy.format(stack="main")) == [f"redis-topologies {command}"]
+    other = site(*there)
+    here = replace(site(*map(blank, NAMES)), stack="main")
+    found = OtherSite(other.stack, any(node.is_primary for node in other.nodes), other)
+    advice = diagnose(
+        Facts(INVENTORY.model_copy(update={"stack": "main", "spec": {"topology": "replication"}}), here, other_site=found)
+    ).advice
+    assert [step.command() for step in advice] == [f"redis-topologies {command}"]
 
 
 @pytest.mark.parametrize(
@@ -217,5 +220,6 @@ def test_a_site_without_volumes_is_sent_to_the_copy_at_the_other_site(there, com
     [("main", ["promote --stack main"]), (None, ["up --stack main", "promote --stack shop --accept-loss"])],
 )
 def test_a_standby_without_a_source_is_not_sent_to_its_own_up(promoted, commands):
-    remedy = missing_primary(site(), replace(site(), stack="main"), promoted).remedy
-    assert [line.removeprefix("redis-topologies ") for line in commands_in(remedy)] == commands
+    cut_off = site(*(follower(name, link_up=False) for name in NAMES))
+    advice = diagnose(Facts(INVENTORY, cut_off, other_site=OtherSite("main", False, site(), promoted))).advice
+    assert [step.command().removeprefix("redis-topologies ") for step in advice] == commands

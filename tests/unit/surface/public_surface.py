@@ -25,12 +25,12 @@ from topologies.backup.agent.tasks import AgentState
 from topologies.byte_sizes import MIB
 from topologies.commands import _status, advise
 from topologies.commands._command import as_command, exit_code
+from topologies.commands.drift import Row as Drift
 from topologies.commands.main import COMMANDS, app, load
 from topologies.drills.definition import catalogue
 from topologies.drills.workloads.registry import GROUPS, WORKLOADS
 from topologies.errors import ExitCode
-from topologies.health.drift import Drift
-from topologies.health.verdict import verdict
+from topologies.health.diagnosis import verdict
 from topologies.hosts.direct_addresses import with_direct_addresses
 from topologies.hosts.host_check import HostFacts, HostProblem
 from topologies.migration.cut_over import Switch

@@ -7,6 +7,7 @@ from datetime import datetime
 from topologies.backup.repository.restic import RepositoryEntry
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.next_steps import Remedy, advised
+from topologies.plural import plural
 
 LATEST = "latest"
 MANIFEST_FILE = "manifest.json"
@@ -113,7 +114,7 @@ def find(known: Iterable[BackupEntry], name: str) -> BackupEntry:
         return good[-1]
     matching = [entry for entry in every if entry.id.startswith(name)]
     if len(matching) != 1:
-        what = "is no backup" if not matching else f"stands for {len(matching)} backups"
+        what = "is no backup" if not matching else f"stands for {plural(len(matching), 'backup')}"
         raise InvalidInput(f"{name!r} {what}; the newest complete ones are {listed}")
     if not matching[0].is_restorable:
         raise CheckFailed(f"backup {matching[0].id} is {matching[0].state}, so it cannot be restored; complete ones are {listed}")

@@ -6,6 +6,7 @@ from dataclasses import replace
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps
 from topologies.errors import CheckFailed, HoldsData
 from topologies.health.observation import Observation
+from topologies.plural import plural
 from topologies.servers.capacity import Capacity, more_memory
 from topologies.servers.replies import Slots, format_slots
 from topologies.spec.engine_versions import reads_data_of, release
@@ -97,7 +98,7 @@ def require_no_data(observation: Observation, nodes: Iterable[NodeEntry]) -> Non
     servers = [info for node in nodes if (info := observation.of(node.name).info)]
     keys, libraries = sum(one.keys for one in servers), sum(one.function_libraries for one in servers)
     if keys or libraries:
-        parts = {f"{keys:,} keys": keys, f"functions ({libraries} libraries)": libraries}
+        parts = {plural(keys, "key"): keys, f"functions ({libraries} libraries)": libraries}
         held = " and ".join(text for text, count in parts.items() if count)
         raise HoldsData(
             f"stack {observation.stack} holds {held}, which a restore would replace; restore into another stack (--to), or give "

@@ -15,6 +15,7 @@ from topologies.errors import CheckFailed, HoldsData
 from topologies.health.observation import observe
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_containers import Containers
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.spec.fields.backup import BackupSettings
@@ -52,5 +53,5 @@ def restore_new_stack(access: Access, source: Mapping[str, str], report: Report)
         open_nodes(access, Containers(access.inventory), [access.inventory.node(name) for name in new])
         report(f"restore_from is left alone: {error}")
         return "left alone: it holds data"
-    report(f"restored backup {manifest.id} of stack {source['stack']}: {restored.key_count:,} keys")
+    report(f"restored backup {manifest.id} of stack {source['stack']}: {plural(restored.key_count, 'key')}")
     return manifest.id

@@ -13,6 +13,7 @@ from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError,
 from topologies.hosts.docker_client import docker_client
 from topologies.next_steps import Remedy
 from topologies.plan.nodes import LABEL_PREFIX
+from topologies.plural import plural
 from topologies.pulumi_cli.terminal import run_visibly
 from topologies.servers.capacity import Capacity
 from topologies.spec.checks import check
@@ -29,7 +30,7 @@ def require_shards(inventory: Inventory, shards: int) -> None:
     """Raises UsageError when a running stack has another number of shards."""
     has = len(inventory.shards)
     if has != shards:
-        count = "1 shard" if has == 1 else f"{has} shards"
+        count = plural(has, "shard")
         raise UsageError(
             f"stack {inventory.stack} has {count}, not {shards}, so nothing was changed; leave --shards out, or name a new "
             "stack with --to",

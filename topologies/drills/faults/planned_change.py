@@ -8,6 +8,7 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observation import look
 from topologies.health.slots import ClusterSlots, cluster_slots
+from topologies.plural import plural
 from topologies.reshard.move_slots import MoveResult, abort, carry_out
 from topologies.reshard.proposal import Unfinished, propose
 from topologies.servers.node_connections import Fleet
@@ -92,4 +93,4 @@ class Reshard(Fault):
 
 
 def _describe(done: MoveResult) -> str:
-    return f"{done.slots:,} slots with {done.keys:,} keys in {done.seconds:.1f} s"
+    return f"{plural(done.slots, 'slot')} with {plural(done.keys, 'key')} in {done.seconds:.1f} s"

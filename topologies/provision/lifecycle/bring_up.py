@@ -9,6 +9,7 @@ from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import Declined, has_yes
+from topologies.provision.lifecycle.failure_cause import with_cause
 from topologies.provision.lifecycle.healing import finish_healing, heal
 from topologies.provision.lifecycle.other_owners import confirm_adoption
 from topologies.provision.lifecycle.recovery import (
@@ -77,7 +78,7 @@ def bring_up(
         again = Remedy.UP(stack)
         variables = ONE_STATE_WRITE if _is_found_by_labels(stack, spec, state) else None
         try:
-            with with_advice(undo):
+            with with_advice(undo), with_cause(lambda: [stack.access()]):
                 code = run_update(stack.home, arguments, _report, again, variables)
         finally:
             StateGuard.of(stack).save()

@@ -11,6 +11,7 @@ from topologies.hosts.docker_client import clients_or_errors, docker_client
 from topologies.hosts.engine_affinity import follow_stacks
 from topologies.hosts.state_guard import StateGuard
 from topologies.next_steps import Remedy
+from topologies.provision.lifecycle.failure_cause import with_cause
 from topologies.provision.lifecycle.healing import finish_healing, heal
 from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state, remove_unknown
 from topologies.provision.lifecycle.undo_advice import undo_advice, with_advice
@@ -133,7 +134,8 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
         clean_newcomers(stack, spec, states[stack])
     heal(home, state, engines, _report)
     unapplied = [option for stack in on_hosts if stack.pinned_spec for option in program_options(stack, state.options)]
-    code = run_with_pulumi_output(home, [*arguments, *state.options, *unapplied], again)
+    with with_cause(lambda: [stack.access() for stack in project.stacks()]):
+        code = run_with_pulumi_output(home, [*arguments, *state.options, *unapplied], again)
     if code != ExitCode.OK:
         return code
     for stack in project.stacks():

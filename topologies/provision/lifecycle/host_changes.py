@@ -6,7 +6,6 @@ from typing import Any, cast
 
 from topologies.backup.docker_objects import agent_container
 from topologies.converge.leaving_nodes import takes_no_part
-from topologies.converge.replication import holds_data
 from topologies.converge.restart_order import accepts_loss
 from topologies.converge.spread_primaries import spread_primaries
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable, UsageError
@@ -194,5 +193,5 @@ def without_copy(observation: Observation, inventory: Inventory, host: str) -> I
     on_host = {node.name for node in inventory.data_nodes if node.docker_host == host}
     for shard in live_shards(observation, inventory).values():
         others = (observation.of(name) for name in shard.nodes if name not in on_host)
-        if not any(holds_data(node) or (node.is_primary and not takes_no_part(node)) for node in others):
+        if not any(node.holds_data or (node.is_primary and not takes_no_part(node)) for node in others):
             yield from (name for name in shard.nodes if name in on_host)

@@ -13,7 +13,8 @@ from topologies.converge.leaving_nodes import departure, quorum_problems, takes_
 from topologies.converge.parameters import databases_problem, memory_problem
 from topologies.converge.restart_order import data_loss
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.lost_shards import lost_shards, nodes_without_volume
+from topologies.health.gather import with_volumes
+from topologies.health.lost_shards import lost_shards
 from topologies.health.observation import Observation, look
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.volume_files import any_image, read_file
@@ -96,7 +97,7 @@ def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan
         return False
     with Fleet(access) as fleet:
         observation = look(fleet, nodes)
-    return bool(lost_shards(observation, nodes, nodes_without_volume(observation, nodes)))
+    return bool(lost_shards(with_volumes(observation, nodes), nodes))
 
 
 def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | None:

@@ -1,24 +1,17 @@
-"""The copies of the data on the nodes' volumes: how old the live files are, and which replaced ones were kept."""
+"""Lists the folders in which nodes have kept the data files that a full sync has replaced."""
 
 import re
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Literal, cast, get_args
 
 from topologies.byte_sizes import format_bytes
 from topologies.errors import ToolkitError
-from topologies.health.observation import Observation
-from topologies.health.problem_types import PlainProblem
-from topologies.health.verdict import StackVerdict
 from topologies.hosts.node_containers import DATA, Containers
 from topologies.stack.inventory import Inventory, NodeEntry
 
-KEPT_FILES = "kept_files"
-"""A kind of problem; part of the `--json` output."""
-MERGE = "redis-topologies kept merge --stack {stack}"
 Verdict = Literal["lacking", "unknown", "covered", "merged"]
 
 _KEPT = f"{DATA}/kept"
@@ -29,7 +22,6 @@ for folder in {_KEPT}/*; do
     printf '%s\\t%s\\t%s\\n' "${{written:-0}}" "$(cat "$folder/verdict" 2>/dev/null)" "$(du -skl "$folder")"
 done"""
 """The folders of topologies/node/kept_files.sh. There may be none."""
-_WRITE_TIMES = f"stat -c %Y {DATA}/appendonlydir/*.aof 2>/dev/null || stat -c %Y {DATA}/dump.rdb 2>/dev/null || :"
 _AT_ONCE = 8
 
 
@@ -85,20 +77,8 @@ class KeptListing:
         return tuple(kept for kept in self.folders if kept.is_undecided)
 
     @property
-    def hints(self) -> tuple[str, ...]:
+    def warnings(self) -> tuple[str, ...]:
         return tuple(f"kept files cannot be listed: {reason}" for reason in self.unknown[:1])
-
-
-def with_kept_files(judged: StackVerdict, listing: KeptListing) -> StackVerdict:
-    """Add a problem for each folder that waits for a person. Pure.
-
-    They are no part of `examine`: the servers are healthy, so neither `up` nor any guard may wait for that decision.
-    """
-    problems = (
-        PlainProblem(KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}", remedy=MERGE)
-        for kept in listing.undecided
-    )
-    return replace(judged, problems=(*judged.problems, *problems))
 
 
 def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListing:
@@ -127,34 +107,3 @@ def parse_folder(node: NodeEntry, line: str) -> KeptFiles | None:
     written_at, word, lacking_bytes, kilobytes, path = found.groups()
     verdict = cast(Verdict, word if word in get_args(Verdict) else "unknown")
     return KeptFiles(node.name, node.container, path, int(kilobytes) * 1024, verdict, int(lacking_bytes or 0), int(written_at))
-
-
-@dataclass(frozen=True)
-class StaleCopy:
-    """A replica that has not synced since its start. `written_at` is Unix time, or 0 with the reason in `why_unknown`."""
-
-    node: str
-    keys: int
-    written_at: int = 0
-    why_unknown: str = "it has no data files"
-
-    def describe(self, now: float) -> str:
-        age = f"the age of its copy is unknown ({self.why_unknown})"
-        if self.written_at:
-            moment, ago = datetime.fromtimestamp(self.written_at, UTC), timedelta(seconds=max(0, int(now) - self.written_at))
-            age = f"its copy was last written at {moment:%Y-%m-%d %H:%M:%S} UTC, {ago} ago"
-        return f"{self.node} ({self.keys:,} keys) has not been in sync since its start; {age}"
-
-
-def stale_copies(observation: Observation, inventory: Inventory) -> dict[str, StaleCopy]:
-    """Date each stale replica by its data files. Offsets are no help: a server that loads an AOF starts at 0."""
-    copies = {}
-    for node in observation.nodes:
-        if not node.is_stale:
-            continue
-        try:
-            times = Containers(inventory).run(inventory.node(node.name), _WRITE_TIMES).split()
-            copies[node.name] = StaleCopy(node.name, node.keys, max(map(int, times), default=0))
-        except ToolkitError as error:
-            copies[node.name] = StaleCopy(node.name, node.keys, why_unknown=str(error))
-    return copies

@@ -7,7 +7,6 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from topologies.byte_sizes import MIB
-from topologies.endpoint.container import MEMORY_MIB as ENDPOINT_MEMORY_MIB
 from topologies.hosts.container import NOBODY
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
@@ -52,12 +51,12 @@ def declared_container(inventory: Inventory, node: NodeEntry) -> dict[str, str]:
     }
 
 
-def declared_endpoint(inventory: Inventory, entry: EndpointEntry) -> dict[str, str]:
+def declared_endpoint(inventory: Inventory, entry: EndpointEntry, memory_mib: int) -> dict[str, str]:
     """The settings that the spec declares for the container of an endpoint."""
     return {
         **HARDENED,
         "user": NOBODY,
-        "memory": f"{ENDPOINT_MEMORY_MIB} MB",
+        "memory": f"{memory_mib} MB",
         "open files": str(inventory.declared.limits.files),
         "restart policy": _restart_policy(inventory),
         "published ports": _list(f"{entry.host}:{outside}->{inside}" for inside, outside in entry.published.items()),

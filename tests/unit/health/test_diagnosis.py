@@ -1,0 +1,160 @@
+"""The diagnosis names each cause once, with its symptoms and with advice that can work."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.unit.observations import (
+    PERSISTENCE,
+    blank,
+    formed,
+    inventory_of,
+    observed,
+    replica,
+    replicated,
+    sentinel,
+    silent,
+    watched,
+)
+from topologies.commands._status import cause_lines
+from topologies.health.diagnosis import diagnose
+from topologies.health.drift import Drift
+from topologies.health.facts import Facts
+from topologies.health.problem_types import StackState
+from topologies.hosts.kept_files import KeptFiles
+from topologies.hosts.node_volumes import Volume
+from topologies.next_steps import Remedy
+from topologies.repair.plan import plan_convergence
+
+REPLICATION, SENTINEL = inventory_of("replication"), inventory_of("sentinel")
+HOSTS = {name: {"docker": f"ssh://{name}", "address": f"192.0.2.{number}"} for number, name in enumerate("abc", start=1)}
+NO_LOG = Drift("node-1", "appendonly", "yes", "no")
+NO_RESTART = Drift("node-1", "restart policy", "unless-stopped", "no")
+KEPT = KeptFiles("node-2", "container", "/data/kept/1", 100, "lacking", 50, written_at=1)
+UP = Remedy.UP("shop")
+
+
+def judged(inventory, states, **facts):
+    return diagnose(Facts(inventory, observed(inventory, states), **facts))
+
+
+def without_primary(inventory, volume=None, is_stale=False):
+    address = inventory.node("node-1").address
+    states = {node.name: replica(node.name, address, 9, 90, up=False) for node in inventory.data_nodes}
+    states = {name: replace(node, unpromotable=is_stale) for name, node in states.items()}
+    states |= {node.name: sentinel(inventory, node.name, down=("node-1",)) for node in inventory.sentinels}
+    return states | {"node-1": replace(silent("node-1"), volume=volume)}
+
+
+def with_info(node, **changes):
+    return replace(node, info=replace(node.info, **changes))
+
+
+def test_one_lost_node_is_one_cause_with_one_advice():
+    found = judged(SENTINEL, without_primary(SENTINEL, Volume()))
+    assert [line.plain for line in cause_lines(found, with_symptoms=False)] == [
+        "down: nothing listens for node-1",
+        "  so: there is no primary",
+        "  and 5 more, which --verbose lists",
+        "what helps: redis-topologies up --stack shop",
+    ]
+    assert len(list(cause_lines(found, with_symptoms=True))) == len(found.problems) + 1
+
+
+def test_a_replica_that_has_stopped_acknowledging_is_not_in_sync():
+    states = watched(SENTINEL)
+    link = states["node-1"].replication
+    unheard = replace(link, replicas=tuple(replace(seen, silent_seconds=19) for seen in link.replicas))
+    found = judged(
+        SENTINEL, states | {"node-1": with_info(states["node-1"], replication=unheard)}, refusals={"node-1": "NOREPLICAS"}
+    )
+    (cause,) = found.causes
+    assert found.line == "degraded: node-2 has not answered its primary node-1 for 19 s (and 1 more)"
+    assert ([symptom.kind for symptom in cause.symptoms], cause.advice[0].first) == (
+        ["writes_refused"],
+        "check the network between these nodes",
+    )
+
+
+@pytest.mark.parametrize(
+    ("free", "can_save", "is_full"), [(0, True, True), (2**21, True, False), (2**21, False, True), (None, False, False)]
+)
+def test_a_full_disk_is_named_and_a_person_must_make_room(free, can_save, is_full):
+    states = replicated(REPLICATION)
+    node = with_info(states["node-1"], persistence=replace(PERSISTENCE, last_save_ok=can_save), used_memory_bytes=2**22)
+    found = judged(REPLICATION, states | {"node-1": replace(node, volume=Volume(free_bytes=free))})
+    assert ("the disk of node-1 is full" in found.line, any(step.first for step in found.advice)) == (is_full, is_full)
+
+
+def test_a_second_cause_is_not_hidden_and_waits_for_the_first():
+    states = replicated(REPLICATION)
+    states |= {"node-1": replace(states["node-1"], volume=Volume(free_bytes=0)), "node-3": silent("node-3")}
+    assert [(cause.problems[0].kind, bool(cause.advice)) for cause in judged(REPLICATION, states).causes] == [
+        ("disk_full", True),
+        ("silent", False),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("volume", "is_stale", "remedies"),
+    [
+        (Volume(), False, [Remedy.UP]),
+        (Volume(), True, [Remedy.UP, Remedy.TAKEOVER]),
+        (Volume(is_gone=True), False, [Remedy.UP]),
+        (Volume(is_gone=True), True, [Remedy.TAKEOVER]),
+        (Volume(is_waiting=True), False, [Remedy.TAKEOVER]),
+    ],
+)
+def test_a_takeover_comes_first_only_where_up_would_refuse(volume, is_stale, remedies):
+    assert [step.remedy for step in judged(SENTINEL, without_primary(SENTINEL, volume, is_stale)).advice] == remedies
+
+
+def test_no_takeover_is_advised_that_absent_sentinels_would_undo():
+    states = {name: node for name, node in without_primary(SENTINEL, Volume(), is_stale=True).items() if not node.sentinel}
+    assert judged(SENTINEL, states).advice == (UP,)
+    assert judged(SENTINEL, states | {"node-1": blank("node-1")}).advice[0].remedy is Remedy.TAKEOVER
+
+
+def test_a_host_is_to_be_started_only_if_its_engine_is_silent_too():
+    inventory = inventory_of("replication", tls="required", hosts=HOSTS)
+    away, stopped = (judged(inventory, without_primary(inventory, volume)).advice for volume in (None, Volume()))
+    assert (stopped, [step.remedy for step in away]) == ((UP,), [Remedy.UP, Remedy.TAKEOVER])
+    assert away[0].first == f"start host {inventory.node('node-1').docker_host} if it is down"
+
+
+def test_kept_files_are_merged_only_when_there_is_a_primary():
+    assert judged(REPLICATION, replicated(REPLICATION), kept=(KEPT,)).advice == (Remedy.MERGE_KEPT("shop"),)
+    assert judged(REPLICATION, without_primary(REPLICATION), kept=(KEPT,)).advice == (UP,)
+
+
+def test_servers_and_containers_that_differ_from_the_spec_degrade_a_working_stack():
+    assert judged(REPLICATION, replicated(REPLICATION)).state is StackState.OK
+    found = judged(REPLICATION, replicated(REPLICATION), server_drift=(NO_LOG,), container_drift=(NO_RESTART,))
+    assert found.line == "degraded: node-1: appendonly is no, declared yes (and 1 more)"
+    assert ([one.kind for one in found.problems], found.advice) == (["server_drift", "container_drift"], (UP,))
+
+
+def test_a_url_that_leads_to_a_replica_is_a_problem_of_plain_replication_alone():
+    switched = replicated(REPLICATION, "node-2")
+    assert [one.kind for one in judged(REPLICATION, switched).problems] == ["published_url"]
+    assert judged(REPLICATION.model_copy(update={"primary": "node-2"}), switched).problems == ()
+    cluster = inventory_of("cluster")
+    assert judged(cluster, formed(cluster, {1: "node-1-2"})).problems == ()
+
+
+def test_a_repair_sets_servers_back_and_leaves_containers_to_up():
+    drifted = judged(REPLICATION, replicated(REPLICATION), server_drift=(NO_LOG,), container_drift=(NO_RESTART,))
+    both = plan_convergence(drifted, "shop")
+    assert [step.stage for step in both.steps] == ["converge"]
+    assert both.held_back == ("node-1: restart policy is no, declared unless-stopped; run `redis-topologies up --stack shop`",)
+    assert plan_convergence(replace(drifted, causes=drifted.causes[1:]), "shop").steps == ()
+
+
+def test_a_standalone_node_that_follows_somebody_is_never_advised_a_takeover():
+    inventory = inventory_of("standalone", persistence={"policy": "rdb"})
+    assert judged(inventory, {"node-1": replica("node-1", "192.0.2.1", up=False)}).advice == (UP,)
+
+
+def test_one_replica_is_counted_in_the_singular():
+    inventory = inventory_of("replication", replicas=1)
+    assert judged(inventory, replicated(inventory)).line == "ok: node-1 is primary with 1 replica in sync"

@@ -1,0 +1,92 @@
+"""Examines a stack for `status`, once or until Ctrl-C, and collects the hints that need its project."""
+
+import json
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, replace
+from datetime import UTC, datetime
+
+from rich.live import Live
+
+from topologies.commands._command import make_console, print_json
+from topologies.commands._log import is_verbose
+from topologies.commands._status import data, exit_code_of, view
+from topologies.errors import ExitCode, Unreachable
+from topologies.examination import examine
+from topologies.health.diagnosis import diagnose
+from topologies.health.facts import Facts
+from topologies.health.observation import look
+from topologies.hosts.kernel_settings import host_hints
+from topologies.rotation.old_password_use import old_password_use
+from topologies.rotation.progress import authority_warning, describe
+from topologies.servers.node_connections import Fleet
+from topologies.spec.engine_versions import version_notes
+from topologies.stack.inventory import Access, Inventory
+from topologies.stack.pending_edits import edit_notes
+from topologies.stack.spec_project import SpecStack
+from topologies.stack.stack import Stack
+
+
+def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> ExitCode:
+    access = stack.access()
+    inventory = access.inventory
+    with Fleet(access) as fleet, ThreadPoolExecutor(2) as pool:
+        observation = look(fleet, inventory)
+        # The kernel's settings do not change, so they are shown only on request, or when a node cannot persist its data.
+        is_failing = any(node.info and not node.info.persistence.is_ok for node in observation.nodes)
+        running = [node.name for node in observation.answering] if as_json or is_failing or is_verbose() else []
+        of_hosts = pool.submit(host_hints, inventory, running)
+        returned = pool.submit(_returned_hosts, stack, inventory)
+        facts = examine(fleet, access, observation)
+        judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result())))
+        if judged.causes:
+            from topologies.hosts.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
+
+            require_current_state(stack)  # an older state would be the real cause
+        hints = of_hosts.result() + _hints(stack, fleet, inventory)
+        if watch:
+            _watch(fleet, access, hints, as_json, interval)
+    if as_json:
+        print_json(data(observation, inventory, judged, hints) | {"kept_files": list(map(asdict, facts.kept))})
+    elif observation.answering:
+        make_console().print(view(observation, inventory, judged, hints), crop=False)
+    else:
+        raise Unreachable(f"stack {inventory.stack}: ", judged.causes[0].message)
+    return exit_code_of(observation, judged)
+
+
+def _hints(stack: Stack, fleet: Fleet, inventory: Inventory) -> tuple[str, ...]:
+    """A program's stack gets none about rotations, because asking Pulumi is too slow."""
+    now = datetime.now(UTC)
+    return (
+        *edit_notes(stack),
+        *(use.describe(now) for use in old_password_use(fleet, inventory)),
+        *(describe(stack.rotations(), inventory, now) if isinstance(stack, SpecStack) else ()),
+        *version_notes(inventory.engine.name, inventory.engine.version),
+        *filter(None, [authority_warning(inventory, now)]),
+    )
+
+
+def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[str, ...]:
+    if not any(host.drained for host in inventory.declared.hosts.values()):
+        return ()
+    from topologies.provision.lifecycle.old_copies import returned_hosts  # noqa: PLC0415 - slow, and not every stack needs it
+
+    return tuple(returned_hosts(stack, inventory))
+
+
+def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, interval: float) -> None:
+    """Refresh the output until Ctrl-C."""
+    inventory = access.inventory
+
+    def repeat(show: Callable[[Facts], None]) -> None:
+        while True:
+            show(examine(fleet, access, look(fleet, inventory)))
+            time.sleep(interval)
+
+    if as_json:
+        repeat(lambda facts: print(json.dumps(data(facts.observation, inventory, diagnose(facts), hints)), flush=True))
+    console = make_console()
+    with Live(console=console, auto_refresh=False, screen=console.is_terminal) as live:
+        repeat(lambda facts: live.update(view(facts.observation, inventory, diagnose(facts), hints), refresh=True))

@@ -1,0 +1,281 @@
+"""The causes of a stack's problems, the advice for each, and their precedence. Pure.
+
+A finder gets the facts, and the problems that no earlier cause explains. It yields each cause with its advice.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from topologies.byte_sizes import MIB, format_bytes
+from topologies.errors import ToolkitError
+from topologies.health import site_causes
+from topologies.health.copies import newest_first
+from topologies.health.facts import PAUSED, Facts
+from topologies.health.guarantees import host_loss_problems
+from topologies.health.lost_shards import continued_restore, loss_of, lost_shards
+from topologies.health.observation import NodeState, closed_reason
+from topologies.health.obstacles import Obstacle
+from topologies.health.preconditions import (
+    needs_consent,
+    require_primaries,
+    require_promoter,
+    require_working_nodes,
+    rival_primaries,
+    take_over,
+)
+from topologies.health.problem_types import Found, PlainProblem, Problem, SlotsWithoutPrimary, UnassignedSlots
+from topologies.health.slots import cluster_slots, require_all_slots
+from topologies.next_steps import Advice, Remedy, as_message, by_hand
+from topologies.servers.capacity import more_memory
+from topologies.servers.closed_for_restore import is_for_migration
+from topologies.servers.node_connections import FREE_PORT
+
+Finder = Callable[[Facts, Sequence[Problem]], Found]
+
+OWN = frozenset({"foreign", "silent", "persistence"})
+"""Kinds of problems that are symptoms only of a cause on the same nodes."""
+OF_REPLICATION = frozenset({"link", "lagging", "no_replica", "sentinel_view", "view", "writes_refused"})
+OF_SERVERS = OWN | OF_REPLICATION | {
+    "no_answer", "no_primary", "blank", "loading", "unconfirmed", "several_primaries", "wrong_primary", "no_majority",
+    "not_formed", "leaderless", "unserved", "not_serving", "no_slots", "endpoint", "published_url",
+}  # fmt: skip
+"""Kinds of problems that follow from a node which does not work. Without such a cause, `up` ends them."""
+
+
+@dataclass(frozen=True)
+class Rule:
+    """`explains` are the kinds of problems that are symptoms of its causes. While one `stops_up`, `up` and `repair` fail."""
+
+    find: Finder
+    explains: frozenset[str] = frozenset()
+    stops_up: bool = False
+
+
+def _each(remedy: Remedy, *kinds: str, first: str = "") -> Finder:
+    """A finder for problems that are their own cause."""
+    return lambda facts, problems: ((one, [remedy(facts.stack, first=first)]) for one in problems if one.kind in kinds)
+
+
+def _blocked(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    """A server ignores SIGTERM while a script runs, so that restart does not wait."""
+    for blocked in facts.blocked:
+        node, inventory = facts.inventory.node(blocked.node), facts.inventory
+        engine = inventory.engine_address(node.docker_host) if inventory.is_on_hosts else None
+        loss = "what is neither on disk nor on a replica"
+        if blocked.obstacle is Obstacle.SCRIPT:
+            cure = Remedy.CLI(facts.stack, "--node", node.name, blocked.command, "KILL")
+            last = Remedy.DOCKER(engine, "restart", "-t", "0", node.container, when="if that says UNKILLABLE", gives_up=loss)
+        else:
+            cure = by_hand("restart the application that holds the connections")
+            last = Remedy.DOCKER(engine, "restart", node.container, when="as a last resort", gives_up=loss)
+        yield PlainProblem(blocked.obstacle, (node.name,), blocked.text), [cure, last]
+
+
+def _full_disks(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    for host in facts.inventory.docker_hosts:
+        nodes = [facts.observation.of(node.name) for node in facts.inventory.data_nodes if node.docker_host == host]
+        if full := {node.name: free for node in nodes if (free := _too_little_room(node)) is not None}:
+            where = f" on host {host}" if facts.inventory.is_on_hosts else ""
+            text = f"the disk of {', '.join(full)}{where} is full: {format_bytes(min(full.values()))} are free"
+            yield PlainProblem("disk_full", tuple(full), text), [Remedy.UP(facts.stack, first="make room on that disk")]
+
+
+def _too_little_room(node: NodeState) -> int | None:
+    """A snapshot or rewrite that fails deletes its file, and so frees the room that did not suffice."""
+    free = node.volume.free_bytes if node.volume else None
+    needed = node.info.used_memory_bytes if node.info and not node.info.persistence.is_ok else 0
+    return free if free is not None and free < max(MIB, needed) else None
+
+
+def _lost_data(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    if lost := lost_shards(facts.observation, facts.inventory):
+        problem, advice = loss_of(lost, facts.inventory, facts.may_have_backups)
+        yield site_causes.copy_elsewhere(facts, problem) or (problem, advice)
+
+
+def _closed(facts: Facts, problems: Sequence[Problem]) -> Found:
+    observation = facts.observation
+    for problem in (problem for problem in problems if problem.kind == "closed"):
+        if observation.has_opened_primaries or is_for_migration(observation.closed_nodes[0].closed_for):
+            yield problem, closed_reason(observation).advice[:1]
+        else:
+            yield problem, [continued_restore(observation, facts.inventory)]
+
+
+def _orphaned_copies(facts: Facts, problems: Sequence[Problem]) -> Iterator[tuple[Problem, list[NodeState]]]:
+    """Each shard without a primary, with its nodes that answer and hold data."""
+    observation = facts.observation
+    holders = [] if observation.is_standby else [node for node in observation.nodes if node.holds_data]
+    for problem in problems:
+        if isinstance(problem, SlotsWithoutPrimary) and problem.replicas:
+            yield problem, [observation.of(name) for name, _ in problem.replicas]
+        elif problem.kind == "no_primary" and holders:
+            yield problem, holders
+
+
+def _only_older_copies(facts: Facts, problems: Sequence[Problem]) -> Found:
+    """No node that `up` could start has the data, and a person must accept what the best copy lacks."""
+    nodes = facts.observation.data_nodes(facts.inventory)
+    waiting = {node.name for node in nodes if not node.reachable and node.volume and node.volume.is_waiting}
+    if any(node.loading or not (node.reachable or node.is_gone or node.name in waiting) for node in nodes):
+        return
+    for problem, copies in _orphaned_copies(facts, problems):
+        if (waiting or needs_consent(copies, facts.inventory)) and can_work(
+            advice := take_over(newest_first(copies)[0], facts.inventory), facts
+        ):
+            absent = tuple(node.name for node in nodes if not node.reachable)
+            yield PlainProblem(problem.kind, (*problem.nodes, *absent), problem.text, problem.state), [advice]
+
+
+def _rival_primaries(facts: Facts, problems: Sequence[Problem]) -> Found:
+    """Sentinels that watch one of them demote the others."""
+    is_watched = any(node.sentinel and node.sentinel.watched for node in facts.observation.nodes)
+    has_silent_sentinel = any(not facts.observation.of(node.name).reachable for node in facts.inventory.sentinels)
+    if not (is_watched or has_silent_sentinel) and (ways := rival_primaries(facts.observation, facts.inventory)):
+        yield from ((problem, ways) for problem in problems if problem.kind == "several_primaries")
+
+
+def _silent_nodes(facts: Facts, problems: Sequence[Problem]) -> Found:
+    """A takeover is offered only where the primary may not come back: `up` keeps its writes."""
+    inventory, stack = facts.inventory, facts.stack
+    silent = [one for one in problems if one.kind == "silent"] or [one for one in problems if one.kind == "no_answer"]
+    nodes = [node for node in inventory.data_nodes if any(node.name in problem.nodes for problem in silent)]
+    hosts = sorted({node.docker_host for node in nodes if not facts.observation.of(node.name).volume})
+    is_away = inventory.is_on_hosts and bool(hosts)
+    advice = [Remedy.UP(stack, first=f"start host {' and '.join(hosts)} if it is down" if is_away else "")]
+    for _, copies in _orphaned_copies(facts, problems):
+        if is_away or (
+            nodes and needs_consent(copies, inventory) and not all(facts.observation.of(n.name).is_gone for n in nodes)
+        ):
+            advice.append(take_over(newest_first(copies)[0], inventory, when="if the primary is lost for good"))
+    yield from ((problem, advice) for problem in silent)
+
+
+def _sync_loops(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    return ((PlainProblem("sync_loop", loop.nodes, loop.text), [loop.advice(facts.stack)]) for loop in facts.sync_loops)
+
+
+def _broken_slots(facts: Facts, problems: Sequence[Problem]) -> Found:
+    for problem in problems:
+        if problem.kind in ("unowned", "doubled", "open"):
+            empty = Remedy.REPAIR_WITH_LOSS(facts.stack, when="if no node holds their keys", gives_up="those keys")
+            is_lost = isinstance(problem, UnassignedSlots) and problem.lost_with
+            yield problem, [Remedy.REPAIR(facts.stack), *([empty] if is_lost else [])]
+
+
+def _moved_replicas(facts: Facts, problems: Sequence[Problem]) -> Found:
+    """`hosts spread` returns replicas to their shards, also on one Docker host."""
+    if bare := [problem for problem in problems if problem.kind in ("no_replica", "too_few_replicas")]:
+        shard_of, spread = cluster_slots(facts.observation, facts.inventory).shard_of, Remedy.SPREAD(facts.stack)
+        left = {node.shard for node in facts.inventory.data_nodes if node.shard != shard_of[node.name].number}
+        if can_work(spread, facts):
+            yield from ((problem, [spread]) for problem in bare if shard_of[problem.nodes[0]].number in left)
+
+
+def _out_of_shape(facts: Facts, problems: Sequence[Problem]) -> Found:
+    """Problems are sorted, so the worst one stands for the others."""
+    kind = next((problem.kind for problem in problems if problem.kind in OF_SERVERS), None)
+    return _each(Remedy.UP, kind or "")(facts, problems)
+
+
+def _full_memory(facts: Facts, problems: Sequence[Problem]) -> Found:
+    for problem in problems:
+        if problem.kind == "full" and (info := facts.observation.of(problem.nodes[0]).info):
+            room = more_memory(facts.stack, max(info.used_memory_bytes, info.maxmemory_bytes))
+            yield problem, [replace(room, when="if you cannot delete keys")]
+
+
+def _paused(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    """No command could safely end a pause, because another one may need it."""
+    wait = "wait 15 s, in which the pause of a killed command ends; end a pause that you have sent yourself with CLIENT UNPAUSE"
+    for name in (name for name, answer in facts.refusals.items() if answer == PAUSED):
+        yield PlainProblem(PAUSED, (name,), f"{name} has paused its writes"), [by_hand(wait)]
+
+
+def _functions(facts: Facts, problems: Sequence[Problem]) -> Found:
+    choose = by_hand("send FUNCTION LOAD REPLACE with the right version to every primary")
+    for problem in (problem for problem in problems if problem.kind == "functions"):
+        yield problem, [choose if getattr(problem, "is_ambiguous", False) else Remedy.UP(facts.stack)]
+
+
+def _drift(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    for kind, found in (("server_drift", facts.server_drift), ("container_drift", facts.container_drift)):
+        yield from ((PlainProblem(kind, (drift.node,), str(drift)), drift.advice(facts.stack)) for drift in found)
+
+
+def _exposed_to_host_loss(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    """While a node does not work, this is only a warning."""
+    for problem in host_loss_problems(facts.observation, facts.inventory) if facts.judges_roles else ():
+        if can_work(spread := Remedy.SPREAD(facts.stack), facts):
+            yield problem, [spread]
+
+
+def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    for kept in (kept for kept in facts.kept if kept.is_undecided):
+        advice = Remedy.MERGE_KEPT(facts.stack) if kept.has_data else Remedy.DISCARD_KEPT(facts.stack, kept.name)
+        yield PlainProblem("kept_files", (kept.node,), f"the kept files {kept.name} {kept.meaning}"), [advice]
+
+
+def _agents(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    up, test = Remedy.UP(facts.stack), Remedy.TEST_ALERTS(facts.stack, first="correct the receiver")
+    for message in map(as_message, facts.backups):
+        if any(step.remedy is Remedy.UP for step in message.advice):  # the agent does not run
+            yield PlainProblem("backup", (), message.reason), message.advice
+        else:
+            yield PlainProblem("backup", (), message), [Remedy.CHECK_BACKUPS(facts.stack)]
+    yield from ((PlainProblem("alerts_undelivered", (), text), [test]) for text in facts.undelivered)
+    if facts.unwatched:
+        yield PlainProblem("unwatched", (), f"no alert can come: {facts.unwatched}"), [up]
+
+
+PRECEDENCE = (
+    Rule(_each(Remedy.UP, "foreign", first=FREE_PORT), OF_SERVERS, stops_up=True),
+    Rule(_blocked, OF_SERVERS, stops_up=True),
+    Rule(_full_disks, OF_SERVERS, stops_up=True),
+    Rule(site_causes.two_primaries),
+    Rule(_lost_data, OF_SERVERS | {"closed", "unowned"}, stops_up=True),
+    Rule(_closed, OF_SERVERS | {"unowned"}),
+    Rule(_only_older_copies, OF_SERVERS, stops_up=True),
+    Rule(_rival_primaries, OF_SERVERS, stops_up=True),
+    Rule(_each(Remedy.UP, "certificate"), OF_SERVERS),
+    Rule(_silent_nodes, OF_SERVERS),
+    Rule(site_causes.broken_links, frozenset({"standby_link"})),
+    Rule(_each(Remedy.RESHARD, "too_few_voters", "split_shard"), frozenset({"no_replica", "no_slots"})),
+    Rule(_each(Remedy.UP, "leaderless"), OF_SERVERS | {"unowned"}),
+    Rule(_broken_slots, OF_SERVERS),
+    Rule(_sync_loops, OF_REPLICATION),
+    Rule(_each(Remedy.UP, "lagging", first="check the network between these nodes"), OF_REPLICATION | {"not_serving"}),
+    Rule(_moved_replicas, frozenset({"writes_refused"})),
+    Rule(_each(Remedy.UP, "persistence"), frozenset({"writes_refused"})),
+    Rule(_out_of_shape, OF_SERVERS | {"too_few_replicas"}),
+    Rule(_each(Remedy.SPREAD, "too_few_replicas")),
+    Rule(_full_memory),
+    Rule(_paused),
+    Rule(_functions),
+    Rule(_drift),
+    Rule(_exposed_to_host_loss),
+    Rule(_kept_files),
+    Rule(_agents),
+)
+"""What must be solved first comes first."""
+
+
+def can_work(advice: Advice, facts: Facts) -> bool:
+    """Whether the command would pass its own preconditions now."""
+    observation, inventory = facts.observation, facts.inventory
+    try:
+        match advice.remedy:
+            case Remedy.TAKEOVER:
+                require_promoter(observation, inventory, advice.arguments[-1])
+            case Remedy.SPREAD:
+                require_working_nodes(observation, inventory)
+            case Remedy.RESHARD:
+                require_all_slots(cluster_slots(observation, inventory))
+                observation.require_open("a reshard")
+            case Remedy.REPAIR | Remedy.REPAIR_WITH_LOSS:
+                observation.require_open("a repair")
+            case Remedy.MERGE_KEPT if not observation.is_standby:
+                require_primaries(observation, inventory)
+    except ToolkitError:
+        return False
+    return True

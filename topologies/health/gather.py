@@ -1,0 +1,98 @@
+"""Gathers the facts about a stack's servers, containers and volumes. `topologies/examination.py` adds the others."""
+
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+
+from topologies.errors import ToolkitError, Unreachable
+from topologies.health.blocked_nodes import blocked_nodes
+from topologies.health.container_drift import container_drift
+from topologies.health.drift import settings_drift
+from topologies.health.endpoint_problems import misrouted_endpoints
+from topologies.health.facts import PAUSED, Facts
+from topologies.health.lost_shards import lost_shards, may_have_backups
+from topologies.health.observation import Observation, look
+from topologies.health.problems import find_problems
+from topologies.health.sync_loops import find_sync_loops
+from topologies.hosts.container_comparison import SET_BACK
+from topologies.hosts.node_volumes import read_volumes
+from topologies.hosts.stack_engines import StackEngines
+from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Link, Refused
+from topologies.stack.inventory import Access, Inventory
+
+REFUSALS = ("NOREPLICAS", "MISCONF")
+"""The errors with which a primary refuses every write. Full memory is seen in INFO."""
+
+
+def gather(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+    inventory, answering = access.inventory, [node.name for node in observation.answering]
+    with ThreadPoolExecutor(2) as pool:
+        volumes = pool.submit(with_volumes, observation, inventory, _nodes_to_read(observation, inventory))
+        containers = pool.submit(lambda: tuple(container_drift(inventory, answering)))
+        facts = Facts(
+            inventory,
+            observation,
+            server_drift=settings_drift(fleet, access, observation),
+            refusals=try_writes(fleet, observation),
+            blocked=tuple(blocked_nodes(observation, inventory)),
+            sync_loops=tuple(find_sync_loops(observation, inventory, StackEngines(inventory))),
+            misrouted=misrouted_endpoints(access, observation),
+        )
+    unknown = (f"the state of containers is {drift.live}" for drift in containers.result() if not drift.is_known)
+    return replace(
+        facts,
+        observation=volumes.result(),
+        container_drift=tuple(drift for drift in containers.result() if drift.is_known),
+        may_have_backups=not lost_shards(volumes.result(), inventory) or may_have_backups(inventory),
+        notes=tuple(dict.fromkeys(unknown)),
+    )
+
+
+def gather_now(access: Access) -> Facts:
+    """Run `gather` on new connections."""
+    with Fleet(access) as fleet:
+        return gather(fleet, access, look(fleet, access.inventory))
+
+
+def _nodes_to_read(observation: Observation, inventory: Inventory) -> set[str]:
+    """The nodes that do not work, and one other for the disk of each host. Each costs a process in a container."""
+    states = [observation.of(node.name) for node in inventory.data_nodes]
+    troubled = {node.name for node in states if node.info is None or node.is_stale or not node.info.persistence.is_ok}
+    return troubled | {*{node.docker_host: node.name for node in reversed(inventory.data_nodes)}.values()}
+
+
+def with_volumes(observation: Observation, inventory: Inventory, names: Collection[str] | None = None) -> Observation:
+    """Add the volumes of these data nodes; by default of those that are silent or hold a stale copy."""
+    if names is None:
+        names = [node.name for node in observation.nodes if not node.reachable or (node.is_stale and node.keys)]
+    volumes = read_volumes(inventory, [node for node in inventory.data_nodes if node.name in names])
+    return replace(observation, nodes=tuple(replace(node, volume=volumes.get(node.name)) for node in observation.nodes))
+
+
+def try_writes(fleet: Fleet, observation: Observation) -> dict[str, str]:
+    """Send each primary a write that changes nothing; returns the answers of those that do not accept it."""
+    primaries = [node.name for node in observation.nodes if node.is_primary and not (node.loading or node.unconfirmed)]
+    return {name: str(answer) for name, answer in fleet.each(_try_write, primaries).items() if answer}
+
+
+def _try_write(link: Link) -> str | ToolkitError:
+    try:
+        (reply,) = link.ask_all([WRITE_NOTHING])
+    except Unreachable:  # INFO does not show a pause
+        link.ask("PING")  # raises if the server answers nothing at all
+        return PAUSED
+    return reply if isinstance(reply, Refused) and str(reply).startswith(REFUSALS) else ""
+
+
+def needs_convergence(access: Access) -> bool:
+    """Whether an update has something to repair even if the spec is unchanged.
+
+    `access` may be a planned one, which knows neither the image's id nor the published primary.
+    """
+    with Fleet(access) as fleet:
+        observation = look(fleet, access.inventory)
+        if find_problems(observation, access.inventory) or settings_drift(fleet, access, observation):
+            return True
+    if misrouted_endpoints(access, observation):
+        return True
+    return any(drift.what in SET_BACK for drift in container_drift(access.inventory))

@@ -1,0 +1,97 @@
+"""Whether a repairing command can work in a state. The command and the diagnosis call the same function. Pure.
+
+Each `require_…` raises the command's refusal.
+"""
+
+from collections.abc import Sequence
+from itertools import permutations
+
+from topologies.errors import CheckFailed
+from topologies.health.copies import newest_first
+from topologies.health.observation import NodeState, Observation
+from topologies.health.problems import shape_problems
+from topologies.health.shards import live_shards
+from topologies.next_steps import Advice, Remedy
+from topologies.plural import plural
+from topologies.stack.inventory import Inventory
+
+
+def needs_consent(candidates: Sequence[NodeState], inventory: Inventory) -> bool:
+    """Whether only a person may promote one of these nodes, because the newest has not been in sync since its start.
+
+    A node without a role that holds the only copy needs none, because it may have been the primary.
+    """
+    best = newest_first(candidates)[0]
+    is_only_copy = len(candidates) == 1 and best.is_unplaced
+    return best.is_stale and best.holds_data and not (is_only_copy or inventory.declared.change.accept_loss)
+
+
+def require_successor(candidates: Sequence[NodeState], inventory: Inventory) -> NodeState:
+    """The node that `up` promotes when the primary's data is gone."""
+    best = newest_first(candidates)[0]
+    if not needs_consent(candidates, inventory):
+        return best
+    raise CheckFailed(
+        f"stack {inventory.stack} lacks a primary, and nobody was promoted: {best.name} ({plural(best.keys, 'key')}) has the "
+        "newest copy, but has not been in sync since its start. Bring back the primary's volume",
+        take_over(best, inventory, when="if it is lost"),
+    )
+
+
+def take_over(successor: NodeState, inventory: Inventory, when: str = "") -> Advice:
+    lacks = f"the writes that {successor.name} lacks"
+    return Remedy.TAKEOVER(inventory.stack, "--to", successor.name, when=when, gives_up=lacks)
+
+
+def sentinels_that_know(observation: Observation, inventory: Inventory, name: str) -> list[str]:
+    """The sentinels that answer and list this node as a replica. Only they can promote it."""
+    address = inventory.node(name).address
+    return [
+        node.name for node in observation.nodes if node.sentinel and any(e.address == address for e in node.sentinel.replicas)
+    ]
+
+
+def require_promoter(observation: Observation, inventory: Inventory, name: str) -> None:
+    """For `switchover`: a Sentinel stack is promoted past its sentinels only if no former primary can come back."""
+    if not inventory.sentinels or sentinels_that_know(observation, inventory, name):
+        return
+    if any(node.is_primary or not (node.reachable or node.is_gone) for node in observation.data_nodes(inventory)):
+        reason = f"no sentinel that knows {name} answers, and the sentinels would undo its promotion when they return"
+        raise CheckFailed(reason, Remedy.UP(inventory.stack, when="to start them"))
+
+
+def has_nothing_beyond(node: NodeState, origin: NodeState) -> bool:
+    """Whether everything that `node` holds came from `origin`. On a node that refuses writes, keys can only have expired."""
+    own, source = node.replication, origin.replication
+    if own is None or source is None or own.promoted_from != source.replication_id:
+        return False
+    return own.promoted_at <= source.offset and (node.unconfirmed or own.promoted_at == own.offset)
+
+
+def rival_primaries(observation: Observation, inventory: Inventory) -> tuple[Advice, ...]:
+    """The ways out if several primaries of a replication have data of their own. `up` does not choose between them."""
+    holders = [node for node in observation.nodes if node.is_primary and node.keys and not node.loading]
+    if inventory.cluster or any(has_nothing_beyond(*pair) for pair in permutations(holders, 2)):
+        return ()
+    return tuple(follow(other.name, kept.name, inventory) for kept, other in permutations(newest_first(holders), 2))
+
+
+def follow(name: str, primary: str, inventory: Inventory) -> Advice:
+    """The command that lets a node copy `primary`."""
+    command = ("--node", name, "REPLICAOF", inventory.node(primary).address, str(inventory.node(primary).port))
+    when, loss = f"to go on with what {primary} holds", f"what only {name} has"
+    return Remedy.CLI(inventory.stack, *command, when=when, gives_up=loss, then="CONFIG REWRITE there")
+
+
+def require_working_nodes(observation: Observation, inventory: Inventory) -> None:
+    """For `hosts spread`. A shard may lack its replica, because an interrupted return leaves it so."""
+    if problems := [problem for problem in shape_problems(observation, inventory) if problem.kind != "no_replica"]:
+        raise CheckFailed(f"roles are moved only while all nodes work: {problems[0].text}", Remedy.STATUS(inventory.stack))
+
+
+def require_primaries(observation: Observation, inventory: Inventory) -> None:
+    """For `kept merge`, which writes to every shard."""
+    observation.require_open("a merge")
+    if lacking := [str(shard.number) for shard in live_shards(observation, inventory).values() if not shard.primary]:
+        reason = f"shard {' and '.join(lacking)} has no primary that answers, or several"
+        raise CheckFailed(f"a merge has to wait: {reason}", Remedy.STATUS(inventory.stack))

@@ -1,0 +1,76 @@
+"""The causes that concern a standby and its other site, for `causes.py`. Pure."""
+
+from collections.abc import Sequence
+
+from topologies.health.facts import Facts
+from topologies.health.problem_types import Found, PlainProblem, Problem
+from topologies.next_steps import Advice, Message, Remedy, advised
+
+STANDBY_LINK = "standby_link"
+
+
+def both_writable(stack: str, other: str, latest: str | None) -> Message:
+    """Two sites with a primary, and the ways out. `latest` was promoted last."""
+    if latest is None:
+        ways = (Remedy.PROMOTE_WITH_LOSS(site, when=f"if the data of {site} counts") for site in (stack, other))
+        return advised("both sites have a primary, and neither has recorded a promotion", *ways)
+    outdated = other if latest == stack else stack
+    return advised(
+        f"both sites have a primary, and {outdated} is the outdated one",
+        Remedy.PROMOTE(latest, when=f"to make {outdated} a standby and keep its data aside"),
+        Remedy.PROMOTE_WITH_LOSS(outdated, when=f"to go on with {outdated} instead", gives_up=f"the writes of {latest}"),
+    )
+
+
+def two_primaries(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    if (other := facts.other_site) and other.has_primary and any(node.is_primary for node in facts.observation.nodes):
+        found = both_writable(facts.stack, other.name, other.latest)
+        elsewhere = [Remedy.DOWN(other.name, first="go to its own machine")]
+        yield PlainProblem("both_sites_writable", (), found.reason), found.advice if other.observation else elsewhere
+
+
+def copy_elsewhere(facts: Facts, loss: Problem) -> tuple[Problem, Sequence[Advice]] | None:
+    """The loss of a site's volumes, if the other site has the data or may have it."""
+    if not (other := facts.other_site) or not (there := other.observation):
+        return None
+    if other.has_primary:
+        found, advice = "takes the writes", Remedy.UP(facts.stack)
+    elif any(node.keys for node in there.nodes):
+        found = "has a copy"
+        advice = Remedy.PROMOTE_WITH_LOSS(other.name, when="to go on with that copy", gives_up="any later writes")
+    elif any(node.loading or not node.reachable for node in there.nodes):
+        found, advice = "may have a copy, but does not answer", Remedy.UP(other.name)
+    else:
+        return None
+    text = f"the volumes of {', '.join(loss.nodes)} are gone or empty; the other site {other.name} {found}"
+    return PlainProblem(loss.kind, loss.nodes, text, loss.state), [advice]
+
+
+def refusal_to_follow(decision: str, name: str, stack: str) -> Message | None:
+    """Why a node follows nobody, for each decision of topologies/node/standby.sh that needs a person."""
+    keep = Remedy.PROMOTE_WITH_LOSS(stack, when="to go on with the standby's data", gives_up="what the other site holds")
+    follow = Remedy.UP_WITH_LOSS(stack, when="to follow it again", gives_up="the standby's data")
+    reasons = {
+        "older": advised("the other site came back with older or much less data", keep, follow),
+        "newer": advised("the other site has a newer engine", Remedy.UP(stack, first="set the same engine.version")),
+        "unsaved": advised("its own data cannot be kept aside", Remedy.UP(stack, first="make room on its disk")),
+    }
+    return advised(f"{name} keeps its data and follows nobody, because ", reasons[decision]) if decision in reasons else None
+
+
+def broken_links(facts: Facts, problems: Sequence[Problem]) -> Found:
+    """No `up` of a standby brings its link back while the other site has no primary."""
+    broken, other, stack = [problem for problem in problems if problem.kind == STANDBY_LINK], facts.other_site, facts.stack
+    names, lost = tuple(name for problem in broken for name in problem.nodes), "if that site or its data is lost"
+    refusals = {name: refusal_to_follow(decision, name, stack) for name, decision in facts.standby_decisions.items()}
+    if broken and other and other.observation and not other.has_primary:
+        if other.latest:
+            text = f"neither site takes writes, because the promotion of {other.latest} has not ended"
+            yield PlainProblem(STANDBY_LINK, names, text), [Remedy.PROMOTE(other.latest)]
+        else:
+            text = f"the other site {other.name} has no primary that answers"
+            yield PlainProblem(STANDBY_LINK, names, text), [Remedy.UP(other.name), Remedy.PROMOTE_WITH_LOSS(stack, when=lost)]
+    elif not any(refusals.values()):
+        advice = Remedy.UP(stack, first="check the network"), Remedy.PROMOTE_WITH_LOSS(stack, when="if the other site is lost")
+        yield from ((problem, advice) for problem in broken)
+    yield from ((PlainProblem(STANDBY_LINK, (name,), found.reason), found.advice) for name, found in refusals.items() if found)

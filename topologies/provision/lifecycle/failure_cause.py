@@ -1,0 +1,28 @@
+"""Adds the cause to a failed `up`, when the diagnosis knows one that makes every `up` fail."""
+
+import logging
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+
+from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.health.diagnosis import diagnose
+from topologies.health.gather import gather_now
+from topologies.stack.inventory import Access
+
+log = logging.getLogger(__name__)
+
+
+@contextmanager
+def with_cause(accesses: Callable[[], Iterable[Access]]) -> Iterator[None]:
+    try:
+        yield
+    except (CheckFailed, Unreachable) as error:
+        try:
+            causes = [cause for access in accesses() for cause in diagnose(gather_now(access)).causes[:1] if cause.stops_up]
+        except ToolkitError as unknown:  # as after a first `up`, which has left no outputs
+            log.info("the cause of the failure is unknown: %s", unknown)
+            causes = []
+        for cause in causes:
+            if not {step.line() for step in cause.advice} <= {step.line() for step in error.advice}:
+                error.add("\nThe cause: ", cause.message)
+        raise
