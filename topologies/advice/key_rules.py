@@ -12,16 +12,16 @@ from topologies.byte_sizes import MIB, format_bytes
 
 LARGE_BYTES = 10 * MIB
 CACHE = re.compile(r"(^|[^a-z])(cache[ds]?|sess|sessions?|te?mp|tokens?|otp|ratelimit|rate-limit)([^a-z]|$)", re.IGNORECASE)
-"""Words in names of keys that hold copies, or what is over soon."""
+"""Matches the names of keys that are probably cached copies or short-lived."""
 LEAST_PART = 0.01
-"""Groups with less than this part of all memory and of all keys are not worth advice."""
+"""A group gets no advice if it has less than this share of both the memory and the keys."""
 FORGOTTEN = 0.05
 SMALLEST_SAVING, SMALLEST_SAVED_BYTES = 0.1, MIB
 MOST_ENTRIES, LONGEST_VALUE = 1024, 512
-"""Beyond these, a compact encoding costs more time than its memory is worth: each access reads half of the collection."""
+"""Above these sizes a compact encoding is too slow, because each access scans half of the collection."""
 COMPACT = {"hash": "hash-max-listpack", "zset": "zset-max-listpack", "set": "set-max-listpack"}
 HOT_SHARE, HOTTER, BUSY_CALLS_PER_SECOND = 0.15, 10, 100
-"""A hot key has this share of all accesses, and this many times those of an average key; on an idle node nothing is hot."""
+"""A hot key gets this share of all accesses, and this many times as many as an average key. An idle node has no hot keys."""
 SPREAD_HOT_KEY = (
     "No spec change divides a single key. Keep a copy in the memory of the application (client-side caching, see "
     "docs/guide/caching.md), or spread it over several keys."
@@ -29,7 +29,7 @@ SPREAD_HOT_KEY = (
 
 
 def large_keys(sample: StackSample) -> Iterator[Advice]:
-    """Keys so large that every use of them as a whole stops the node for a while."""
+    """Find keys that block their node noticeably whenever they are read or deleted whole."""
     large = [(shard, key) for shard in sample.shards for key in shard.largest if key.size_bytes >= LARGE_BYTES]
     if large:
         large.sort(key=lambda one: -one[1].size_bytes)
@@ -48,7 +48,7 @@ def large_keys(sample: StackSample) -> Iterator[Advice]:
 
 
 def missing_expiry(groups: Sequence[KeyGroup], eviction: str) -> Iterator[Advice]:
-    """Caches whose keys never expire, and groups in which some keys lost their expiry."""
+    """Find caches whose keys never expire, and groups in which only some keys lack an expiry."""
     found = [group for group in groups if _matters(group) and _lacks_expiry(group)]
     if not found:
         return
@@ -80,10 +80,10 @@ def _lacks_expiry(group: KeyGroup) -> bool:
 
 
 def wasteful_encodings(sample: StackSample, defaults: Mapping[str, str], keeps_data: bool) -> Iterator[Advice]:
-    """Small collections that one long element, or a few too many, keep out of the compact encoding.
+    """Find small collections that just miss the compact encoding, because of one long element or a few too many.
 
-    Servers choose the encoding when a key is created or loaded: a higher limit saves nothing before they restart. `keeps_data`:
-    a node has its keys again after that.
+    A server chooses the encoding when it creates or loads a key, so a higher limit saves memory only after a restart.
+    `keeps_data` says whether a node still has its keys after that.
     """
     keys = weighted(sample.shards)
     total = sum(one.bytes for one in keys if one.is_random)  # large keys have advice of their own
@@ -127,7 +127,7 @@ def wasteful_encodings(sample: StackSample, defaults: Mapping[str, str], keeps_d
 
 
 def _reload(stack: str, keeps_data: bool) -> str:
-    """How existing keys get the encoding that the limits allow now."""
+    """Say how existing keys get the encoding that the new limits allow."""
     if not keeps_data:
         return "Write the keys again: a server chooses the encoding of a key when it is created."
     return (
@@ -142,12 +142,12 @@ def _elements(key: KeySample) -> str:
 
 
 def _is_within(key: KeySample, entries: int, longest: int) -> bool:
-    """Whether a collection may have the compact encoding. One that does not have it all the same had larger elements once."""
+    """Whether a collection fits the compact encoding. If it fits and lacks it, it once had larger elements."""
     return key.elements is not None and key.elements.count <= entries and key.elements.longest_bytes <= longest
 
 
 def _saving(one: WeightedKey, entries: int, longest: int) -> float:
-    """Bytes that the compact encoding saves, if the limits allow it: a listpack needs about 4 bytes besides each part."""
+    """Estimate the bytes that the compact encoding would save. A listpack adds about 4 bytes to each element."""
     elements = one.key.elements
     if elements is None or not _is_within(one.key, entries, longest):
         return 0.0
@@ -157,7 +157,7 @@ def _saving(one: WeightedKey, entries: int, longest: int) -> float:
 
 
 def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advice]:
-    """Keys that get a large part of all accesses to their node."""
+    """Find keys that get a large share of all accesses to their node."""
     factor = int(settings.get("lfu-log-factor", DEFAULT_LOG_FACTOR))
     for shard in sample.shards:
         node = next((one for one in sample.nodes if one.node == shard.node), None)
@@ -187,7 +187,7 @@ def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advic
 
 
 def tracked_hot_keys(sample: StackSample) -> Iterator[Advice]:
-    """Keys that take a large part of their node's work, where the server has tracked that."""
+    """Find keys that cause a large share of their node's work, from the server's own tracking."""
     keys_of = {shard.shard: shard.keys for shard in sample.shards}
     for node in sample.nodes:
         work, keys = node.load * node.seconds, keys_of.get(node.shard)

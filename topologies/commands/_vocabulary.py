@@ -9,6 +9,7 @@ FORMER_SPELLINGS = {
     "--backup": ("--from",),
     "--clients-on": ("--from",),
     "--stack": ("--to",),
+    "--into": ("--to",),
 }
 """An option declares its spelling first, and then the one that its command had in earlier releases."""
 

@@ -1,4 +1,4 @@
-"""Point-in-time recovery from the archive that the backup agent writes."""
+"""The archive for point-in-time recovery, which the backup agent writes and `restore --at` reads."""
 
 from datetime import UTC, datetime
 from typing import Annotated
@@ -59,11 +59,13 @@ def show_ranges(stack: StackOption, as_json: JsonOption = False) -> None:
         make_console().print(f"{name}: {periods}")
 
 
-@app.command()
+@app.command(hidden=True)  # `restore --at` does the same
 def restore(
     stack: StackOption,
     at: Annotated[str, typer.Option(metavar="TIME", help="The second, to its end: Unix seconds or ISO 8601.")],
-    to: Annotated[str | None, typer.Option(metavar="STACK", help="The stack that gets the data; default: the same one.")] = None,
+    to: Annotated[
+        str | None, typer.Option("--into", "--to", metavar="STACK", help="The stack that gets the data; default: the same one.")
+    ] = None,
     replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the target holds now.")] = False,
     as_json: JsonOption = False,
     owner: Annotated[

@@ -27,7 +27,9 @@ GROUPS = {
         "init": Listed("Write the spec of a new stack.", ("shop --topology cluster",)),
         "plan": Listed("Check a spec and show what it would create.", ("shop.yaml", "shop.yaml --set shards=5")),
         "check": Listed("Check spec files without Docker, for a pre-commit hook.", ("redis/*.yaml",)),
-        "up": Listed("Bring a stack up.", ("shop.yaml", "--stack shop --set shards=5", "--project ~/shop")),
+        "up": Listed(
+            "Create a stack, or apply the changes of its spec.", ("shop.yaml", "--stack shop --set shards=5", "--project ~/shop")
+        ),
         "down": Listed("Take a stack down; its data is kept.", ("--stack shop", "shop.yaml --data delete")),
         "doctor": Listed("Show what this machine lacks.", ("--json",)),
         "hosts": Listed("Check the Docker hosts of a stack, and join them.", ("check --stack shop", "join --stack shop")),
@@ -38,7 +40,9 @@ GROUPS = {
     },
     "Observe": {
         "ls": Listed("List all stacks with their verdict.", ("--json",)),
-        "status": Listed("Show every node as it is now, and a verdict.", ("--stack cluster", "--stack cache --project ~/shop")),
+        "status": Listed(
+            "Show every node, what is wrong, and what helps.", ("--stack cluster", "--stack cache --project ~/shop")
+        ),
         "logs": Listed("Show the logs of the nodes.", ("--stack cluster", "node-1-1 --stack cluster --follow")),
         "console": Listed("Print the address of the live page.", ("--json",)),
         "alerts": Listed(
@@ -57,12 +61,15 @@ GROUPS = {
         "pulumi": Listed("Run Pulumi itself, with the same backend and passphrase.", ("stack ls",)),
         "recover": Listed("Repair an interrupted or outdated Pulumi state.", ("--stack cluster",)),
     },
-    "Back up and move data": {
+    "Move data": {
         "backup": Listed("Make, list, verify and prune backups.", ("create --stack cluster", "list --stack cluster")),
-        "restore": Listed("Bring the data of a backup into a stack.", ("--stack cluster --backup latest --accept-loss",)),
+        "restore": Listed(
+            "Bring back the data of a backup, or of a point in time.",
+            ("--stack cluster --accept-loss", "--stack cluster --at 2026-05-04T12:00:00Z --into copy"),
+        ),
         "archive": Listed(
-            "Show and restore points in time.",
-            ("ranges --stack cluster", "restore --stack cluster --at 2026-05-04T12:00:00Z --accept-loss"),
+            "Show the points in time that can be restored.",
+            ("ranges --stack cluster",),
         ),
         "migrate": Listed(
             "Move in from a running Redis without downtime.",
@@ -95,6 +102,8 @@ GROUPS = {
     },
 }
 COMMANDS = {name: listed for group in GROUPS.values() for name, listed in group.items()}
+EVERYDAY = ("init", "up", "connection", "status", "logs", "cli", "drill", "backup", "restore", "ls", "down", "doctor")
+"""The overview describes these, in the order in which a new user needs them. It only names the others."""
 
 
 class Commands(TyperGroup):
@@ -105,10 +114,16 @@ class Commands(TyperGroup):
         self.commands = {name: TyperCommand(name, help=listed.summary) for name, listed in COMMANDS.items()}
 
     def format_commands(self, _ctx: Any, formatter: Any) -> None:
-        width = max(map(len, COMMANDS))
-        for title, group in GROUPS.items():
-            with formatter.section(title):
-                formatter.write_dl([(name.ljust(width), listed.summary) for name, listed in group.items()])
+        with formatter.section("Commands"):
+            formatter.write_dl([(name, COMMANDS[name].summary) for name in EVERYDAY])
+        with formatter.section("More commands, each with its own --help"):
+            formatter.write_dl(
+                [
+                    (title, ", ".join(name for name in group if name not in EVERYDAY))
+                    for title, group in GROUPS.items()
+                    if group.keys() - EVERYDAY
+                ]
+            )
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         name, listed, rest = super().resolve_command(ctx, args)
@@ -147,15 +162,8 @@ def overview(
 ) -> None:
     """Redis topologies on Docker: created, operated, and proven by failure drills.
 
-    Begin with `init NAME`, then `up NAME.yaml`. In the folder of a Pulumi program that declares a topology, commands work on
-    that; --project names another folder.
-
-    Four commands check something. `doctor` checks this machine, and `check` reads spec files. `drift` lists the settings of a
-    running stack that differ from its spec, and `verify` also tries out its logins, persistence and replication.
-
-    Two commands fix something. `repair` fixes the running servers, and `recover` fixes Pulumi's record of them.
-
-    In every command that has them, --dry-run previews, --accept-loss allows it to give up data, and --yes skips its question.
+    Begin with `init NAME`, then `up NAME.yaml`. In every command that has them, --dry-run previews, --accept-loss allows it to
+    give up data, and --yes skips its question.
     """
 
 

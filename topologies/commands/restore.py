@@ -1,6 +1,6 @@
 """Restores a backup into a running stack, which is closed to applications until its data is verified.
 
---stack names the stack whose backups are used, and --to the stack that gets the data (default: the same). The target must be
+--stack names the stack whose backups are used, and --into the stack that gets the data (default: the same). The target must be
 empty, unless --accept-loss is given. With --shards it must have so many shards; a stack that does not exist is created with them.
 --rebuild first creates nodes that are gone with their volumes. After an interruption, the same command continues; --abandon
 opens the stack instead, with the data that it holds.
@@ -51,7 +51,7 @@ def main(
     at: Annotated[
         str | None, typer.Option("--at", metavar="TIME", help="The end of this second, from the archive instead of a backup.")
     ] = None,
-    to: Annotated[str | None, typer.Option("--to", metavar="NAME", help="The stack that gets the data.")] = None,
+    to: Annotated[str | None, typer.Option("--into", "--to", metavar="NAME", help="The stack that gets the data.")] = None,
     replace: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up the data that the target holds.")] = False,
     rebuild_first: Annotated[
         bool, typer.Option("--rebuild", help="First create the nodes that are gone with their volumes.")
@@ -60,7 +60,7 @@ def main(
         int | None, typer.Option("--shard", min=1, help="Restore only this shard of a cluster; the others keep serving.")
     ] = None,
     shards: Annotated[
-        int | None, typer.Option("--shards", min=1, help="The target's number of shards; a new --to stack is created with it.")
+        int | None, typer.Option("--shards", min=1, help="The target's number of shards; a new --into stack is created with it.")
     ] = None,
     open_early: Annotated[
         bool, typer.Option("--open-early", help="Let applications in once the files are loaded; no digest is compared then.")
@@ -73,12 +73,16 @@ def main(
     ] = False,
     as_json: JsonOption = False,
     yes: YesOption = False,
+    owner: Annotated[
+        str | None,
+        typer.Option("--owner", metavar="ID", help="With --at: whose archive to read; `archive ranges` shows the ids."),
+    ] = None,
 ) -> None:
     """Bring the data of a backup into a running stack: by files where its shape is the same, else key by key."""
     given = {
-        "--backup": backup != LATEST, "--at": at, "--to": to, "--accept-loss": replace, "--rebuild": rebuild_first,
+        "--backup": backup != LATEST, "--at": at, "--into": to, "--accept-loss": replace, "--rebuild": rebuild_first,
         "--shard": shard, "--shards": shards, "--open-early": open_early, "--compare-digest": compare_digest,
-        "--abandon": give_up,
+        "--abandon": give_up, "--owner": owner is not None,
     }  # fmt: skip
     _refuse_combinations({option for option, value in given.items() if value})
     is_made = shards is not None and to is not None and at is None and is_new(stack.project, to)
@@ -90,7 +94,7 @@ def main(
         if shards is not None:
             require_shards(receiver.access().inventory, shards)
         (rebuild if rebuild_first else prepare_blank_nodes)(current_access(receiver), ARCHIVE, make_console(stderr=True).print)
-        restore_moment(stack, at, to, replace, as_json, yes=yes)
+        restore_moment(stack, at, to, replace, as_json, owner, yes)
     elif is_made and shards is not None and isinstance(receiver, SpecStack):
         if unfit := [option for option in ("--accept-loss", "--rebuild", "--open-early", "--compare-digest") if given[option]]:
             raise UsageError(f"stack {to} is made by --shards; leave {', '.join(unfit)} out")
@@ -117,14 +121,16 @@ def main(
 
 GOES_WITH: dict[str, set[str]] = {
     "--abandon": set(),
-    "--at": {"--to", "--accept-loss", "--shards", "--rebuild"},
-    "--shard": {"--backup", "--to", "--accept-loss", "--rebuild", "--open-early", "--compare-digest"},
-    "--compare-digest": {"--backup", "--to", "--accept-loss", "--rebuild", "--shard", "--shards"},
+    "--at": {"--into", "--accept-loss", "--shards", "--rebuild", "--owner"},
+    "--shard": {"--backup", "--into", "--accept-loss", "--rebuild", "--open-early", "--compare-digest"},
+    "--compare-digest": {"--backup", "--into", "--accept-loss", "--rebuild", "--shard", "--shards"},
 }
 """The only options that each of these can be combined with."""
 
 
 def _refuse_combinations(given: set[str]) -> None:
+    if "--owner" in given and "--at" not in given:
+        raise UsageError("--owner chooses the archive for --at; add --at TIME, or leave --owner out")
     for option, others in GOES_WITH.items():
         if option in given and (extra := given - others - {option}):
             raise UsageError(f"{option} does not go together with {', '.join(sorted(extra))}")

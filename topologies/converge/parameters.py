@@ -1,7 +1,7 @@
-"""Brings the parameters of running servers to what is declared: live where that is possible, else by a restart.
+"""Sets the declared parameters on running servers: with CONFIG SET where possible, and otherwise by a restart.
 
-All or nothing: when a server refuses a value, what had been set before is set back. `appendonly` has its own way
-(`append_only_file.py`). Nothing is written into the servers' own files, because the next start reads the declared file anyway.
+If a server refuses a value, all earlier changes are rolled back. `append_only_file.py` handles `appendonly`. No CONFIG REWRITE
+is needed, because a server reads the declared file at its next start.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,12 +22,12 @@ T = TypeVar("T")
 
 SAVE = "save"
 IMMUTABLE = "immutable"
-"""Word in a server's refusal of a parameter that it reads only when it starts."""
+"""Occurs in the error that CONFIG SET returns for a parameter that needs a restart."""
 
 
 @dataclass(frozen=True)
 class Applied:
-    """Outcome on one node: `changed` was set live and verified, `waiting` takes effect at the next start of the server."""
+    """The result on one node. `changed` parameters were set and read back, and `waiting` ones need a restart."""
 
     changed: tuple[str, ...] = ()
     waiting: tuple[str, ...] = ()
@@ -35,7 +35,7 @@ class Applied:
 
 @dataclass(frozen=True)
 class _Attempt:
-    """What came of setting parameters on one node: old values of those that were set, those that wait, and a refusal."""
+    """One node's attempt: the old values of what was set, the parameters that need a restart, and the first refusal."""
 
     replaced: Mapping[str, str]
     waiting: tuple[str, ...] = ()
@@ -43,9 +43,9 @@ class _Attempt:
 
 
 def settle_parameters(access: Access, fleet: Fleet, observation: Observation, report: Report) -> list[str]:
-    """Bring every data node's parameters to what is declared; returns one line for each change, told to `report` as it happens.
+    """Set the declared parameters on every data node. Returns one line for each change, and reports each as it happens.
 
-    Raises CheckFailed when a server refuses a value (nothing is changed then), would have to drop data, or does not come back.
+    Raises CheckFailed if a server refuses a value, would have to drop data, or does not return from its restart.
     """
     inventory = access.inventory
     problem = memory_problem(observation, inventory) or databases_problem(observation, inventory)
@@ -75,11 +75,10 @@ def settle_parameters(access: Access, fleet: Fleet, observation: Observation, re
 
 
 def apply_parameters(fleet: Fleet, inventory: Inventory, only: str | None = None) -> dict[str, Applied]:
-    """Set what differs on every data node, live where the server can, or one parameter alone; returns what was done by node.
+    """Set the parameters that differ, or the parameter `only`, with CONFIG SET on every data node. Returns the results by node.
 
-    All or nothing: raises CheckFailed with node, value and the server's own words when one refuses for another reason than that
-    it needs a restart, after what had been set was set back. One node goes first, so that a refusal mostly touches nobody else.
-    Snapshots that an append-only file replaces are stopped only with `only=SAVE`, once that file is written.
+    If a server refuses a value, this rolls back and raises CheckFailed. One node goes first, so that a refusal usually affects
+    no other. When an append-only file replaces snapshots, these stop only with `only=SAVE`, after that file is written.
     """
     declared = [name for name in inventory.parameters.get("data", {}) if only in (None, name)]
     expected = {n: value for n, value in expected_parameters(inventory).items() if only in (None, n)}
@@ -103,7 +102,7 @@ def apply_parameters(fleet: Fleet, inventory: Inventory, only: str | None = None
 
 
 def _results(outcomes: Mapping[str, T | ToolkitError]) -> dict[str, T]:
-    """All outcomes; the first error is raised."""
+    """Return all outcomes, or raise the first error among them."""
     results = {}
     for name, outcome in outcomes.items():
         if isinstance(outcome, ToolkitError):
@@ -123,7 +122,7 @@ def _refuse_unknown(declared: Iterable[str], live: Mapping[str, Mapping[str, str
 
 
 def _set(link: Link, wanted: Mapping[str, str], live: Mapping[str, str]) -> _Attempt:
-    """Set one after the other until a refusal, then read all back."""
+    """Set the parameters one by one until the server refuses one, then read them back."""
     link.ensure_ours()
     replaced, waiting = dict[str, str](), list[str]()
     for name, value in wanted.items():
@@ -140,7 +139,7 @@ def _set(link: Link, wanted: Mapping[str, str], live: Mapping[str, str]) -> _Att
 
 
 def _set_back(fleet: Fleet, attempts: Mapping[str, _Attempt | ToolkitError]) -> str:
-    """Undo what was set; returns a clause that tells what came of it."""
+    """Roll the changes back. Returns the end of a sentence that says whether that worked."""
     old = {name: a.replaced for name, a in attempts.items() if isinstance(a, _Attempt) and a.replaced}
 
     def undo(link: Link) -> None:
@@ -155,7 +154,7 @@ def _set_back(fleet: Fleet, attempts: Mapping[str, _Attempt | ToolkitError]) -> 
 
 
 def describe_changes(outcomes: Mapping[str, Applied], nodes: tuple[NodeEntry, ...]) -> list[str]:
-    """What was done, in one line for each parameter."""
+    """Describe the changes in one line for each parameter."""
     lines = []
     for attribute, text in (("changed", "set live on"), ("waiting", "takes effect at the next start of")):
         names = sorted({name for outcome in outcomes.values() for name in getattr(outcome, attribute)})
@@ -166,10 +165,10 @@ def describe_changes(outcomes: Mapping[str, Applied], nodes: tuple[NodeEntry, ..
 
 
 def databases_problem(observation: Observation, inventory: Inventory) -> str | None:
-    """Why the declared number of databases must not take effect: a node has keys in others.
+    """Explain why the number of databases must not be lowered, if a node has keys in the ones that would go.
 
-    A server that reads an append-only file, or follows a primary, with too few databases goes on after a SELECT that failed, and
-    writes the keys into the database before it. There they replace others of the same name.
+    A server with too few databases ignores a failed SELECT in its append-only file or replication stream. It then writes the
+    following keys into the previous database, where they overwrite keys of the same name.
     """
     declared = database_limit(inventory.topology, inventory.parameters)
     over = {node.name: node.info.highest_database for node in observation.nodes if node.info}
@@ -185,9 +184,9 @@ def databases_problem(observation: Observation, inventory: Inventory) -> str | N
 
 
 def memory_problem(observation: Observation, inventory: Inventory) -> str | None:
-    """Why the declared maxmemory must not be set now: a node holds more, and would refuse writes or evict at once.
+    """Explain why maxmemory must not be lowered, if a node holds more and would refuse writes or evict keys at once.
 
-    A full node may hold a little more while it is closed for a restore: it has no limit meanwhile.
+    A node that is closed for a restore has no limit, so it may hold a little more.
     """
     declared = int(inventory.parameters.get("data", {}).get("maxmemory", "0"))
     over = [

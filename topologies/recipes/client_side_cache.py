@@ -1,18 +1,17 @@
-"""Client-side cache for hot keys: values in the memory of the application, which Redis invalidates.
+"""Client-side cache for hot keys. The application keeps values in its memory, and Redis invalidates them.
 
     memory = ExpiringCache(max_age_seconds=1.0)
     prices = HotKeys(RedisCluster(…, protocol=3, cache=memory), memory)
     prices = HotKeys(sentinel.master_for(…, protocol=3, cache=memory, connection_pool_class=CachingSentinelPool), memory)
 
-redis-py implements the protocol (CLIENT TRACKING, RESP3): the server tells a connection when a key that was read on it
-changes. So a value in memory costs no request and is up to date. What goes wrong with it as it comes: a primary that hangs
-or is cut off tells nobody, and the connection does not break. The client then serves old values for as long as nothing else
-needs that connection. Here no value gets older than `max_age_seconds`, counted from before it was requested.
+redis-py implements the protocol (CLIENT TRACKING over RESP3): the server notifies a connection when a key that it has read
+changes. But a primary that hangs or is cut off sends no notification, and the connection stays open, so redis-py alone can
+serve old values without limit. This cache drops a value `max_age_seconds` after it was requested.
 
-A lookup in the cache of redis-py spares the server, not the client: it takes several times the processor time of a request over a
-local network. So a key is looked up at most once per `lookup_seconds`, by which changes are seen later.
+A lookup in redis-py's cache costs the client several times the CPU time of a request over a local network. So a key is looked
+up at most once per `lookup_seconds`, and a change is seen up to that much later.
 
-It needs Redis 7.4 or later; redis-py does not support it with Valkey.
+It needs Redis 7.4 or later. redis-py does not support it with Valkey.
 """
 
 import time
@@ -34,10 +33,10 @@ class ExpiringCache(DefaultCache):
         self._max_age_seconds = max_age_seconds
         self._requested_at: dict[CacheKey, float] = {}
         self.misses = 0
-        """Reads that needed a request."""
+        """The number of reads that needed a request."""
 
     def set(self, entry: CacheEntry) -> bool:
-        """redis-py calls it before a request (IN_PROGRESS) and with the reply."""
+        """redis-py calls this twice: before a request, with IN_PROGRESS, and then with the reply."""
         if entry.status is CacheEntryStatus.IN_PROGRESS:
             self.misses += 1
             self._requested_at.pop(entry.cache_key, None)
@@ -45,7 +44,7 @@ class ExpiringCache(DefaultCache):
         return super().set(entry)
 
     def expire(self) -> None:
-        """Removes values that are too old. `get` cannot do it, because redis-py calls it several times for one reply."""
+        """Remove the values that are too old. `get` must not do that, because redis-py calls it several times for one reply."""
         limit = time.monotonic() - self._max_age_seconds
         while self._requested_at:
             oldest = next(iter(self._requested_at))
@@ -56,11 +55,10 @@ class ExpiringCache(DefaultCache):
 
 
 class CachingSentinelPool(SentinelConnectionPool):
-    """Connections through Sentinel that keep their cache.
+    """A Sentinel connection pool whose connections keep their cache.
 
-    redis-py 8.1 compares the port of a returned connection with the primary's, and looks at the port that the wrapped
-    connection had before it connected. So it closes every connection after one request, and with it forgets what was read on
-    it.
+    When a connection is returned, redis-py 8.1 compares the primary's port with the port that the connection had before it
+    connected. The two differ, so it closes every connection after one request, and forgets the values that were read on it.
     """
 
     def owns_connection(self, connection: Any) -> bool:

@@ -11,7 +11,7 @@ import pytest
 
 from topologies import PROGRAM, __version__
 from topologies.commands._command import exit_code
-from topologies.commands.main import COMMANDS, GROUPS, app, load
+from topologies.commands.main import COMMANDS, EVERYDAY, app, load
 from topologies.errors import ExitCode
 from topologies.paths import PROJECT_FOLDER
 
@@ -54,8 +54,8 @@ def test_the_version_is_that_of_the_package(capsys: pytest.CaptureFixture[str]) 
     assert capsys.readouterr().out == f"{PROGRAM} {__version__}\n"
 
 
-def test_the_overview_lists_each_command_below_its_group(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_overview_describes_the_everyday_commands_and_names_all_others(capsys: pytest.CaptureFixture[str]) -> None:
     assert exit_code(app, ["--help"], PROGRAM) == ExitCode.OK
-    sections = dict(part.split(":\n", 1) for part in capsys.readouterr().out.split("\n\n") if ":\n" in part)
-    for title, group in GROUPS.items():
-        assert re.findall(r"^  (\S+)", sections[title], re.MULTILINE) == list(group)
+    *_, first, rest = capsys.readouterr().out.split("\n\n")
+    assert re.findall(r"^  (\S+)", first, re.MULTILINE) == list(EVERYDAY)
+    assert {*re.findall(r"[a-z-]+", rest)} & COMMANDS.keys() == COMMANDS.keys() - EVERYDAY

@@ -15,7 +15,7 @@ from topologies.paths import PACKAGE, PROJECT_FOLDER
 
 OWN_MEANINGS = {
     "--from": {"migrate plan", "migrate run"},  # the source
-    "--to": {"switchover", "restore", "archive restore"},  # the destination
+    "--to": {"switchover"},  # a node
     "--replace": {"backup import-key"},  # keeps what it replaces, so nothing is lost
 }
 """Where a former spelling is the only name of another idea."""

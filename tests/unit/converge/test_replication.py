@@ -182,7 +182,7 @@ def test_the_end_is_one_primary_that_had_data_if_anybody_had(servers: tuple[Serv
         model.servers[name] = one
     leaders = [one for one in servers if one.follows is None]
     had = max(one.keys for one in servers)
-    single = leaders[0].keys if len(leaders) == 1 else None
+    held_by_leaders = max((one.keys for one in leaders), default=0)
     try:
         run(model)
     except CheckFailed:
@@ -191,8 +191,9 @@ def test_the_end_is_one_primary_that_had_data_if_anybody_had(servers: tuple[Serv
     after = [name for name, one in model.servers.items() if one.follows is None]
     assert len(after) == 1
     kept = model.servers[after[0]].keys
-    assert kept == (single if single is not None else kept)
-    if not leaders:
+    if leaders:
+        assert kept == held_by_leaders
+    else:
         assert bool(kept) == bool(had) or max(servers, key=lambda one: (one.offset, one.keys)).keys == kept
 
 

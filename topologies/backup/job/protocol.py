@@ -1,7 +1,7 @@
-"""What a caller and a backup job in a container say to each other, as one line of JSON each.
+"""The messages between a command and a backup job in its container. Each is one line of JSON.
 
-The caller sends the code, a `JobSetup` and one `Request`. The job answers with `Message`s and ends with `Done` or `Failed`.
-Only after `Choose` does it wait for another request. Both sides always run the same release.
+The command sends the job's code, a `JobSetup` and a `Request`. The job answers with `Message`s, and ends with `Done` or `Failed`.
+After `Choose`, it waits for a second request. Both sides run the same release, so the format may change freely.
 """
 
 import json
@@ -24,7 +24,7 @@ GO_ON = b"go on\n"
 
 
 class JobSetup(BaseModel):
-    """The stack that a job or the agent works for. Without `inventory` it is not up."""
+    """The stack that a job or the agent works for. `inventory` is None while the stack is down."""
 
     model_config = ConfigDict(frozen=True, hide_input_in_errors=True)
 
@@ -45,13 +45,13 @@ class Request(Generic[R]):
     """A request to a job; `R` is its result type. `main.HANDLERS` maps each request to its function."""
 
     is_background: ClassVar[bool] = False
-    """Runs at low CPU priority. Other requests, above all restores, have a user waiting."""
+    """Whether the job runs at low CPU priority. Restores do not, because a user waits for them."""
     locks_repository: ClassVar[bool] = False
     reads_nodes: ClassVar[bool] = False
     is_last: ClassVar[bool] = True
-    """The job ends after its answer."""
+    """Whether the job ends after it has answered this request."""
     operation: ClassVar[str] = ""
-    """The name under which monitoring shows it while it runs."""
+    """The name that monitoring shows for the running job."""
 
     @classmethod
     def result_type(cls) -> Any:
@@ -134,7 +134,7 @@ class ListBackups(Request[list[BackupSummary]]):
 class Show(Request[Manifest]):
     backup: str
     to_restore: bool = False
-    """Refuse a damaged backup."""
+    """Get the details of a backup. A damaged one is refused."""
 
 
 @dataclass(frozen=True)
@@ -225,9 +225,10 @@ class WantedFile:
 
 @dataclass(frozen=True)
 class Exchange(Request[dict[str, str]]):
-    """Write files beside those of the nodes, send `Prepared`, then swap them in, empty the `emptied` nodes and send `Swapped`.
+    """Replace the data files of nodes with those of a backup. Returns the stamp of each checked file, by node.
 
-    Returns the stamp of each checked file, by node.
+    The job writes the new files beside the old ones, and sends `Prepared`. After GO_ON it swaps them in, empties the nodes in
+    `emptied`, and sends `Swapped`.
     """
 
     backup: str
@@ -238,9 +239,10 @@ class Exchange(Request[dict[str, str]]):
 
 @dataclass(frozen=True)
 class Extract(Request[int]):
-    """Write snapshots onto the volume for scratch servers. The backup that is named by `restoring` is not pruned for a while.
+    """Write snapshots onto the volume of the scratch servers. Returns how many were written.
 
-    With the `memory_bytes` that each needs, only as many as the Docker host has room for at once. Returns how many.
+    If `memory_bytes` says what each needs, the job writes only as many as the Docker host can load at once. The backup
+    `restoring` is protected from pruning for a while.
     """
 
     is_background = True
@@ -256,7 +258,10 @@ class ListArchives(Request[dict[str, list[NodeArchive]]]):
 
 @dataclass(frozen=True)
 class ExtractMoment(Request[None]):
-    """Write the AOFs for a point in time to the scratch volume. `wanted` has sizes and `manifests` contents, by file name."""
+    """Write the append-only files for a point in time to the scratch volume.
+
+    `wanted` has the size of each file, and `manifests` the content of each manifest, by file name.
+    """
 
     owner: str
     wanted: dict[str, int]
@@ -297,12 +302,12 @@ class Heartbeat(Message):
 
 @dataclass(frozen=True)
 class Prepared(Message):
-    """The job changes nothing until the caller answers with GO_ON."""
+    """The new files are written. The job replaces nothing until the caller answers with GO_ON."""
 
 
 @dataclass(frozen=True)
 class Swapped(Message):
-    """The nodes may start, while the job deletes their old files."""
+    """The new files are in place, so the nodes may start. The job goes on to delete the old ones."""
 
 
 @dataclass(frozen=True)

@@ -205,7 +205,7 @@ def other_archive_warnings(known: Mapping[str, Sequence[NodeArchive]], own: str)
     """Warn about same-named stacks' archives: a lost machine's replacement archives empty nodes, so the data may be there."""
     return [
         f"warning: this second comes from this stack's own archive. Another stack of this name has archived until "
-        f"{format_second(periods[-1][1])}; for its data, use `archive restore --at {periods[-1][1]} --owner {owner or repr('')}`"
+        f"{format_second(periods[-1][1])}; for its data, use `restore --at {periods[-1][1]} --owner {owner or repr('')}`"
         for owner, archives in known.items()
         if owner != own and (periods := restorable(archives))
     ]

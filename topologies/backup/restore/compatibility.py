@@ -101,6 +101,7 @@ def require_no_data(observation: Observation, nodes: Iterable[NodeEntry]) -> Non
         parts = {plural(keys, "key"): keys, f"functions ({libraries} libraries)": libraries}
         held = " and ".join(text for text, count in parts.items() if count)
         raise HoldsData(
-            f"stack {observation.stack} holds {held}, which a restore would replace; restore into another stack (--to), or give "
+            f"stack {observation.stack} holds {held}, which a restore would replace; restore into another stack (--into), or "
+            "give "
             "them up with --accept-loss"
         )

@@ -33,7 +33,7 @@ def require_shards(inventory: Inventory, shards: int) -> None:
         count = plural(has, "shard")
         raise UsageError(
             f"stack {inventory.stack} has {count}, not {shards}, so nothing was changed; leave --shards out, or name a new "
-            "stack with --to",
+            "stack with --into",
             Remedy.UP(inventory.stack, "--set", f"shards={shards}", when="to change this one first"),
         )
 

@@ -29,7 +29,7 @@ LATE_SECONDS = MAX_AGE_SECONDS + 0.2
 SEEN_SECONDS = 0.5
 """Without a fault, Redis reports a change within this time."""
 MAX_REQUESTED = 0.8
-"""Part of the reads that may need a request; far more than changes and expiry make necessary."""
+"""The share of reads that may need a request. Changes and expiry cause far fewer."""
 AFTER_FAULT_SECONDS = 1.5
 OLDEST_REDIS = (7, 4)
 
@@ -45,7 +45,7 @@ class HotKeysPlayer(Player):
         self.changed_at = 0.0
 
     def start_instance(self, _instance: Instance) -> Any:
-        """A client with a memory of its own."""
+        """Create a client with a cache of its own."""
         memory = ExpiringCache(self.max_age_seconds)
         is_cluster = self.settings.client.discovery == "cluster"
         options: dict[str, Any] = {} if is_cluster else {"connection_pool_class": CachingSentinelPool}
@@ -66,7 +66,7 @@ class HotKeysPlayer(Player):
         instance.record("read", key, start, int(value or 0), REQUESTED if memory.misses > misses else FROM_MEMORY)
 
     def change(self, instance: Instance) -> None:
-        """The version grows with every attempt, so that a version that a failover forgot is soon overtaken."""
+        """Write a new version. Every attempt raises the number, so a version that a failover has lost is soon replaced."""
         if time.monotonic() - self.changed_at < CHANGE_SECONDS:
             return
         self.version, self.changed_at = self.version + 1, time.monotonic()
@@ -81,7 +81,7 @@ class HotKeysPlayer(Player):
 
 
 def judge(facts: Facts) -> Finding:
-    """How long did instances return from memory what had changed, and how many requests did the memory save?"""
+    """Judge for how long instances served outdated values from memory, and how many requests the cache saved."""
     reads = facts.acknowledged("read")
     ages = memory_staleness(facts)
     late = [(age, e) for age, e in ages if age > LATE_SECONDS + facts.stalled_seconds(e.start, LATE_SECONDS)]
@@ -114,9 +114,10 @@ def judge(facts: Facts) -> Finding:
 
 
 def memory_staleness(facts: Facts) -> list[tuple[float, Event]]:
-    """How old each value from memory was: since a newer version existed, but at most since Redis last answered the instance.
+    """Return the staleness of each value that was served from memory.
 
-    What Redis itself had forgotten is not the fault of the memory. A request may have been answered long after its first attempt.
+    It counts from when a newer version existed, or from Redis's last answer to that instance if that is later. So a write that
+    Redis itself has lost does not count against the cache.
     """
     answered_at: dict[tuple[int, str], int] = {}
     found = []
@@ -138,7 +139,7 @@ def unsupported(inventory: "Inventory") -> str | None:
 
 
 class NaiveHotKeysPlayer(HotKeysPlayer):
-    """The client-side cache of redis-py as it comes: values have no maximum age, also when a primary hangs silently."""
+    """Uses redis-py's cache unchanged. Its values never expire, even while a primary hangs."""
 
     max_age_seconds = math.inf
 

@@ -39,7 +39,7 @@ def judge(objectives: Objectives, found: Measured, by: FailurePolicy | None = No
     }
 
 
-# The measured extremes of redis-facts, section 1.
+# The shortest and the longest failover that were measured with these timeouts.
 @pytest.mark.parametrize(
     ("timing", "kind", "least", "most"),
     [
