@@ -117,7 +117,8 @@ def test_the_newer_copy_is_advised_although_it_has_fewer_keys(topology, engine, 
         refusal = follow(Remedy.UP, status(stack, ExitCode.UNREACHABLE), stack.env).failed(ExitCode.MISSED)
         status(stack).says(f"--to {newer}")
         follow(Remedy.TAKEOVER, refusal.says(f"--to {newer}"), stack.env).ok()
-        follow(Remedy.UP, status(stack), stack.env).ok()
+        if (left := stack.script("status")).code:  # in a cluster, the blank node has yet to join
+            follow(Remedy.UP, left, stack.env).ok()
         wait_until("the copy", lambda: "" if outages.ask(older, "DBSIZE") == 500 else "it differs", SETTLE_SECONDS)
         assert {key.partition(":")[0] for key in outages.ask(newer, "KEYS", "*:99")} == {"{b}new"}
 
@@ -162,6 +163,8 @@ def test_a_full_disk_is_named_by_status_and_by_up(engine, tmp_path, pytestconfig
         stack.script("up").failed().says("the disk of node-1 is full", "make room")
         disks.free(volume)
         follow(Remedy.UP, advice, stack.env).ok()
+        if (left := stack.script("status")).code:  # without room, the primary could not record what its files hold
+            follow(Remedy.MERGE_KEPT, left, stack.env).ok()
         status(stack, ExitCode.OK)
         assert outages.unserved() == set()
 

@@ -70,7 +70,7 @@ def test_a_source_outlives_the_stack_that_took_over(tmp_path: Path, pytestconfig
             stack.remove_volume(name)
         stack.up().ok()
         application_client(stack.access()).set("new", 1)
-        migrate(stack, "back").failed(ExitCode.USAGE).says("holds 1 keys, and", "Nothing was changed")
+        migrate(stack, "back").failed(ExitCode.USAGE).says("holds 1 key, and", "Nothing was changed")
         migrate(stack, "abandon").ok()
         assert accepts_writes(replace(source, password="rotated"))
 

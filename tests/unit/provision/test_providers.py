@@ -8,7 +8,7 @@ from tests.unit.observations import formed, inventory_of, observed, primary, sil
 from topologies.converge import scaling, without_hosts
 from topologies.converge.converge import ConvergeResult
 from topologies.converge.leaving_nodes import Change
-from topologies.health import examination
+from topologies.health import gather
 from topologies.health.observation import NodeState
 from topologies.providers import ConvergenceProvider, CredentialsProvider, change_of
 from topologies.pulumi_cli import parent_process
@@ -34,9 +34,9 @@ def running(monkeypatch: pytest.MonkeyPatch) -> dict[str, NodeState]:
         inventory = inventory_of(topology)
         states = formed(inventory) if topology == "cluster" else {"node-1": primary("node-1")}
         nodes |= states
-    monkeypatch.setattr(examination, "look", lambda _fleet, inventory: observed(inventory, nodes))
-    monkeypatch.setattr(examination, "settings_drift", lambda *_: ())
-    monkeypatch.setattr(examination, "container_drift", lambda _: ())
+    monkeypatch.setattr(gather, "look", lambda _fleet, inventory: observed(inventory, nodes))
+    monkeypatch.setattr(gather, "settings_drift", lambda *_: ())
+    monkeypatch.setattr(gather, "container_drift", lambda _: ())
     return nodes
 
 
