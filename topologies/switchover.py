@@ -156,10 +156,7 @@ def switchover(
     inventory = access.inventory
     with Fleet(access) as fleet:
         observation = look(fleet, inventory)
-        if takeover:
-            from topologies.health.gather import with_volumes  # noqa: PLC0415 - it needs Docker's library, which a spreader lacks
-
-            observation = with_volumes(observation, inventory)
+        observation = _with_volumes(observation, inventory) if takeover else observation
         switch = decide(inventory, observation, shard, to, takeover)
         if not takeover and _outwait_elections(fleet, inventory, observation, switch.shard, report):
             switch = decide(inventory, observation := look(fleet, inventory), shard, to, takeover)
@@ -179,6 +176,18 @@ def switchover(
             _stop_watching(fleet, observation, inventory)
             new = _promote_directly(fleet, inventory, switch)
         return Switched(switch.shard, switch.old.name if switch.old else None, new.name, time.monotonic() - began)
+
+
+def _with_volumes(observation: Observation, inventory: Inventory) -> Observation:
+    """Read what a takeover needs. Whether a silent node's volume is gone matters only where no sentinel can promote."""
+    from topologies.health.gather import with_ages, with_volumes  # noqa: PLC0415 - it needs Docker's library, which a spreader lacks
+
+    nodes = observation.data_nodes(inventory)
+    if inventory.sentinels and not all(
+        sentinels_that_know(observation, inventory, node.name) for node in nodes if node.holds_data
+    ):
+        observation = with_volumes(observation, inventory, [node.name for node in nodes if not node.reachable])
+    return with_ages(observation, inventory)
 
 
 def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observation, switch: Switch) -> Switch:

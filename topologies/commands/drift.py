@@ -53,7 +53,8 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     inventory = access.inventory
     with Fleet(access) as fleet:
         seen = look(fleet, inventory)
-        judged = diagnose(Facts(inventory, with_volumes(seen, inventory), misrouted=misrouted_endpoints(access, seen)))
+        seen = with_volumes(seen, inventory, [node.name for node in seen.nodes if not node.reachable or node.is_stale])
+        judged = diagnose(Facts(inventory, seen, misrouted=misrouted_endpoints(access, seen)))
         if not seen.answering:
             raise Unreachable(f"stack {stack}: ", judged.causes[0].message)
         drifts = [*settings_drift(fleet, access, seen), *container_drift(inventory), *endpoint_drift(inventory)]

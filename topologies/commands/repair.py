@@ -14,7 +14,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.commands.reshard import show_progress
 from topologies.errors import ExitCode, ToolkitError
 from topologies.health.copies import describe_stale
-from topologies.health.gather import with_volumes
+from topologies.health.gather import with_ages
 from topologies.health.observation import observe
 from topologies.health.problem_types import Problem
 from topologies.hosts.state_guard import current_access
@@ -47,7 +47,7 @@ def main(
     access = current_access(stack)
     console = make_console()
     if accept_loss:
-        for node in with_volumes(observe(access), access.inventory).nodes:
+        for node in with_ages(observe(access), access.inventory).nodes:
             if node.is_stale and node.keys:
                 make_console(stderr=True).print(f"warning: {describe_stale(node, time.time())}")
     if dry_run:

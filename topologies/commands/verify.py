@@ -14,8 +14,9 @@ from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
+from topologies.health.diagnosis import diagnose
+from topologies.health.gather import gather_now
 from topologies.health.observation import observe
-from topologies.next_steps import Remedy
 from topologies.plural import plural
 from topologies.stack.inventory import Access
 from topologies.verify.run_checks import CheckResult, Collector, check_stack
@@ -25,13 +26,8 @@ MAX_FAILURES_SHOWN = 40
 
 def require_up(access: Access) -> None:
     """Raises Unreachable when not a single node of the stack answers."""
-    observation = observe(access)
-    if not observation.answering:
-        problems = sorted({node.problem for node in observation.nodes if node.problem})
-        raise Unreachable(
-            f"stack {access.inventory.stack} is not up: none of its {len(observation.nodes)} nodes answers ({problems[0]})",
-            Remedy.UP(access.inventory.stack),
-        )
+    if not observe(access).answering:
+        raise Unreachable(f"stack {access.inventory.stack} is not up: ", diagnose(gather_now(access)).causes[0].message)
 
 
 def show(console: Console, access: Access, collector: Collector, seconds: float) -> None:

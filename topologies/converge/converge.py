@@ -25,7 +25,7 @@ from topologies.converge.standby_roles import decide_standby
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
 from topologies.health.diagnosis import verdict
 from topologies.health.drift import settings_drift
-from topologies.health.gather import try_writes, with_volumes
+from topologies.health.gather import try_writes, with_ages
 from topologies.health.observation import Observation, look
 from topologies.health.problems import shape_problems
 from topologies.next_steps import Remedy, advised, joined
@@ -215,7 +215,7 @@ def _dated(observation: Observation, inventory: Inventory) -> Observation:
     """Add the ages of stale copies when one of them may have to replace a lost primary. Reading them is slow."""
     nodes = observation.data_nodes(inventory)
     is_due = any(node.is_blank for node in nodes) or not any(node.is_primary for node in nodes)
-    return with_volumes(observation, inventory) if is_due and all(node.reachable for node in nodes) else observation
+    return with_ages(observation, inventory) if is_due and all(node.reachable for node in nodes) else observation
 
 
 def decide(

@@ -46,7 +46,7 @@ def ranked(copies: Iterable[Copy]) -> list[NodeState]:
 
 
 def newest_first(nodes: Iterable[NodeState]) -> list[NodeState]:
-    """Rank the nodes of a shard. Stale ones can be compared only after `with_volumes`."""
+    """Rank the nodes of a shard. Stale ones can be compared only after `with_ages`."""
     return ranked(map(_copy_of, nodes))
 
 

@@ -61,12 +61,17 @@ def _nodes_to_read(observation: Observation, inventory: Inventory) -> set[str]:
     return troubled | {*{node.docker_host: node.name for node in reversed(inventory.data_nodes)}.values()}
 
 
-def with_volumes(observation: Observation, inventory: Inventory, names: Collection[str] | None = None) -> Observation:
-    """Add the volumes of these data nodes; by default of those that are silent or hold a stale copy."""
-    if names is None:
-        names = [node.name for node in observation.nodes if not node.reachable or (node.is_stale and node.keys)]
+def with_ages(observation: Observation, inventory: Inventory) -> Observation:
+    """Add the volumes of stale copies, without which they cannot be ranked."""
+    return with_volumes(observation, inventory, [node.name for node in observation.nodes if node.is_stale and node.keys])
+
+
+def with_volumes(observation: Observation, inventory: Inventory, names: Collection[str]) -> Observation:
+    """Add the volumes of these data nodes. For a stopped one that takes a second, and for a lost host a timeout."""
     volumes = read_volumes(inventory, [node for node in inventory.data_nodes if node.name in names])
-    return replace(observation, nodes=tuple(replace(node, volume=volumes.get(node.name)) for node in observation.nodes))
+    return replace(
+        observation, nodes=tuple(replace(node, volume=volumes.get(node.name, node.volume)) for node in observation.nodes)
+    )
 
 
 def try_writes(fleet: Fleet, observation: Observation) -> dict[str, str]:

@@ -8,7 +8,7 @@ from topologies.converge.converge import refuse_strangers
 from topologies.converge.silent_nodes import given_up, hangs
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.cluster_problems import Evidence
-from topologies.health.gather import with_volumes
+from topologies.health.gather import with_ages
 from topologies.health.observation import Observation, look
 from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
 from topologies.hosts.node_containers import Containers
@@ -44,7 +44,7 @@ def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:
     """Observe the cluster and count its keys. Raises NotOurs for a foreign server, Busy while closed for a restore."""
     slots = cluster_slots(look(fleet, access.inventory), access.inventory)
     if slots.unserved:  # a stale replica may have to take over
-        slots = cluster_slots(with_volumes(slots.observation, access.inventory), access.inventory)
+        slots = cluster_slots(with_ages(slots.observation, access.inventory), access.inventory)
     refuse_strangers(slots.observation)
     slots.observation.require_open("a repair")
     if not slots.primaries:

@@ -92,6 +92,18 @@ def test_every_command_in_a_message_exists_as_it_is_spelled():
     assert {found: flaws for found in advised if found[1].startswith("redis-") and (flaws := flaws_of(found[1]))} == {}
 
 
+def test_no_error_has_a_command_typed_into_its_message():
+    """--json would not list it. Pass a `Remedy` instead."""
+    raised = (
+        (path.name, node.lineno, ast.unparse(node))
+        for path in PACKAGE.rglob("*.py")
+        if "redis-topologies " in (source := path.read_text()) and path.parent.name != "fields"  # pydantic keeps only the text
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Raise)
+    )
+    assert [(name, line) for name, line, text in raised if re.search(r"`redis-topologies [a-z]+\b(?! \{)", text)] == []
+
+
 def test_every_command_in_the_manual_exists_as_it_is_spelled():
     pages = [PROJECT_FOLDER / "README.md", *(PROJECT_FOLDER / "docs").rglob("*.md")]
     line = re.compile(r"(?m)(?:^|`)(redis-topologies [a-z][^`#|<>\n\\]*)")

@@ -97,7 +97,8 @@ def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan
         return False
     with Fleet(access) as fleet:
         observation = look(fleet, nodes)
-    return bool(lost_shards(with_volumes(observation, nodes), nodes))
+    silent = [node.name for node in observation.nodes if not node.reachable]
+    return bool(lost_shards(observation, nodes, silent) and lost_shards(with_volumes(observation, nodes, silent), nodes))
 
 
 def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | None:
