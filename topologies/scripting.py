@@ -16,7 +16,9 @@ from topologies.drills.load.load_plan import Load, required_acks
 from topologies.errors import ExitCode, UsageError
 from topologies.hosts.direct_addresses import fastest_connection
 from topologies.hosts.docker_context import use_docker_context
+from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import application_client
+from topologies.servers.first_contact import first_contact
 from topologies.stack.connection_types import Connection
 from topologies.stack.connection_variables import url_of
 from topologies.stack.find_project import ProjectOptions, find_project
@@ -70,7 +72,10 @@ class DeployedStack:
     @property
     def url(self) -> str:
         """The URL for applications on this machine, with the password. It bypasses `docker-proxy` where it can."""
-        return url_of(fastest_connection(self._stack.connection(), self._stack.access().inventory), "host")
+        connection, access = self._stack.connection(), self._stack.access()
+        if self.topology == "cluster" and (name := first_contact(access)):
+            connection = with_primary(connection, access.inventory, name)
+        return url_of(fastest_connection(connection, access.inventory), "host")
 
     def client(self, user: str = "app", **options: Any) -> Redis | RedisCluster:
         """A redis-py client for this topology; `options` go to redis-py."""

@@ -12,16 +12,18 @@ from topologies.health.observation import observe
 from topologies.hosts.direct_addresses import fastest_connection
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
+from topologies.servers.first_contact import first_contact
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.connection_variables import assignment, url_of, variables, with_login
+from topologies.stack.inventory import Access
 from topologies.stack.stack import Stack
 
 CLIENT_HINTS = {
     "standalone": "any client works",
     "replication": "a switchover changes the address; ask again, or let the client find the primary among the nodes",
     "sentinel": "use a client with Sentinel support, or add `endpoint: {}` to the spec",
-    "cluster": "use a cluster client",
+    "cluster": "use a cluster client with all REDIS_NODES from --env, so that it starts while a node is down",
 }
 
 
@@ -57,19 +59,28 @@ def main(
 
 
 def current_connection(stack: Stack, user: str) -> dict[str, Any]:
-    """The stack output `connection` for a user. Replication clients cannot look up the primary, so the nodes are asked for it."""
+    """The stack output `connection` for a user, whose URL names a node that can serve a new client now."""
     connection = stack.connection()
-    names_a_node = connection["topology"] == "replication" and "read_url" not in connection["host"]
+    names_a_node = connection["topology"] in ("replication", "cluster") and "read_url" not in connection["host"]
     if user == connection["username"] and not names_a_node:
         return connection
     access = stack.access()
     password = access.credentials.password(user)
-    if names_a_node and not (can_be_site(access.inventory.declared) and observe(access).is_standby):
-        connection = with_primary(connection, access.inventory, primary_name(access))
+    if names_a_node and (name := _node_for_url(access)):
+        connection = with_primary(connection, access.inventory, name)
     if user == connection["username"]:
         return connection
     connection.pop("password_only_login", None)
     return with_login(connection, user, password) | {"username": user, "password": password}
+
+
+def _node_for_url(access: Access) -> str | None:
+    """The primary of a replication, which clients cannot look up, or any node of a cluster that answers."""
+    if access.inventory.topology != "cluster":
+        return None if can_be_site(access.inventory.declared) and observe(access).is_standby else primary_name(access)
+    if (name := first_contact(access)) is None:
+        make_console(stderr=True).print("warning: no node answers this machine, so the URL names the first one")
+    return name
 
 
 def summary(connection: Mapping[str, Any], side: str) -> str:
@@ -77,7 +88,7 @@ def summary(connection: Mapping[str, Any], side: str) -> str:
     client = CLIENT_HINTS[connection["topology"]]
     needs_map = any(announced != place for announced, place in connection[side].get("address_remap", {}).items())
     if needs_map and connection["topology"] in ("sentinel", "cluster"):
-        client += f", and give it {side}.address_remap from --json"
+        client += f"; give it {side}.address_remap from --json"
     network, urls = connection["network"], {"url": url_of(connection, side)}
     if "read_url" in connection[side]:
         urls["read_url"], client = connection[side]["read_url"], "any client works; the endpoint follows failovers"

@@ -213,12 +213,12 @@ def _endpoint_urls(plan: Plan, login: str, in_network: bool) -> dict[str, Any]:
 
 
 def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str) -> dict[str, Any]:
-    """The output `connection` of a plain replication, with URLs that lead to the node called `name`."""
-    position = inventory.data_nodes.index(inventory.node(name))
+    """The output `connection` of a plain replication or a cluster, with URLs that lead to the node called `name`."""
+    position = [node.name for node in inventory.nodes if not node.is_sentinel].index(name)
     changed = dict(connection)
     for side in changed.keys() & {"inside", "host"}:
-        host, port = changed[side]["nodes"][position]
-        changed[side] = {**changed[side], "url": f"{changed[side]['url'].rpartition('@')[0]}@{host}:{port}/0"}
+        host, port = changed[side]["startup_nodes" if inventory.topology == "cluster" else "nodes"][position]
+        changed[side] = {**changed[side], "url": f"{changed[side]['url'].rpartition('@')[0]}@{host}:{int(port)}/0"}
     if "plaintext" in changed:
         changed["plaintext"] = with_primary(changed["plaintext"], inventory, name)
     return changed

@@ -25,7 +25,12 @@ def test_the_example_counts_in_a_cluster(tmp_path, pytestconfig):
             assert [compose("run", "--rm", "-T", "counter").strip() for _ in range(2)] == ["1", "2"]
             url = compose("run", "--rm", "-T", "counter", "printenv", "REDIS_URL").strip()
             assert url == stack.outputs()["connection"]["inside"]["url"]
+            stack.container("node-1-1").pause()  # the key is in another shard
+            try:
+                assert compose("run", "--rm", "-T", "counter").strip() == "3"
+            finally:
+                stack.container("node-1-1").unpause()
         finally:
             compose("down")
         with application_client(access) as client:
-            assert client.get("visits") == b"2"
+            assert client.get("visits") == b"3"

@@ -230,6 +230,16 @@ class TestSentinel(FailsOver):
 class TestCluster(FailsOver):
     topology = "cluster"
 
+    def test_they_start_while_the_first_node_is_down(self, stage: Stage) -> None:
+        first = stage.stack.container("node-1-1")
+        first.stop()
+        try:
+            for place, library in stage.riders():
+                assert printed(place, library, self.topology, "hello") == "hello"
+        finally:
+            first.start()
+        stage.stack.wait_healthy(stage.access, RECOVERY_SECONDS)
+
 
 class ComesBack(Examples):
     """Nothing takes over: the node itself comes back."""

@@ -20,12 +20,13 @@ PASSWORDS = {"app": "secret", "admin": "other"}
 
 @pytest.fixture
 def printed(monkeypatch, capsys):
-    def run(topology, *options, code=ExitCode.OK, **fields):
+    def run(topology, *options, code=ExitCode.OK, answering="node-1-1", **fields):
         plan = make_plan(Spec.model_validate({"topology": topology, **fields}), "shop", addressing(7), "0123456789ab")
         access = Access(inventory=inventory_of(topology, **fields), credentials=Credentials.of(PASSWORDS))
         monkeypatch.setattr(Stack, "connection", lambda _stack: connection(plan, PASSWORDS, "PEM"))
         monkeypatch.setattr(Stack, "access", lambda _stack: access)
         monkeypatch.setattr(command, "primary_name", lambda _access: "node-2")
+        monkeypatch.setattr(command, "first_contact", lambda _access: answering)
         assert exit_code(command.main, ["--stack", "shop", *options]) == code
         return "".join(capsys.readouterr()).strip()
 
@@ -61,6 +62,20 @@ def test_the_variables_of_a_cluster_name_every_node(printed):
     nodes = [f"127.0.0.1:{node.host_port}" for node in inventory_of("cluster").data_nodes]
     assert sorted(found["REDIS_NODES"].split(",")) == sorted(nodes)
     assert f"{found['REDIS_HOST']}:{found['REDIS_PORT']}" == nodes[0]
+
+
+@pytest.mark.parametrize("name", ["node-1-2", "node-2-1", "node-3-2"])
+def test_every_url_of_a_cluster_names_the_node_that_answers(printed, name):
+    node = inventory_of("cluster", tls="preferred").node(name)
+    found = json.loads(printed("cluster", "--json", answering=name, tls="preferred"))
+    assert found["host"]["url"] == f"rediss://app:secret@127.0.0.1:{node.host_port}/0"
+    assert found["plaintext"]["inside"]["url"] == f"redis://app:secret@{node.address}:6379/0"
+
+
+def test_a_cluster_that_does_not_answer_still_has_a_url(printed):
+    url, warning = printed("cluster", "--url", "--inside", answering=None).splitlines()
+    assert url.endswith(f"@{inventory_of('cluster').node('node-1-1').address}:6379/0")
+    assert "no node answers" in warning
 
 
 def test_another_user_replaces_the_login_everywhere(printed):
