@@ -12,6 +12,8 @@ SENTINEL_PORT = 26379
 """These accept plaintext. TLS has the next port, 6380 or 26380."""
 
 INDEX_COUNT = 64
+DEFAULT_SUBNETS = "10.213.0.0/18"
+"""Holds the default subnets of all stacks without `hosts`."""
 FIRST_PORT = 13000
 """64 blocks of 256 ports end at 29383, below the range from which the kernel takes ports for outgoing connections."""
 PORTS_PER_STACK = 256

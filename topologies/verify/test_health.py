@@ -1,12 +1,16 @@
 """Health and the machine's settings"""
 
 from collections.abc import Callable
+from ipaddress import ip_address
+
+import pytest
 
 from topologies.examination import examine_now
 from topologies.health.diagnosis import diagnose
 from topologies.health.problem_types import StackState
+from topologies.hosts.exposure import exposure_warning, forwards_from_neighbours
 from topologies.hosts.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
-from topologies.stack.inventory import Access
+from topologies.stack.inventory import Access, Inventory
 from topologies.verify.subject import Subject
 from topologies.verify.waiting import wait_until
 
@@ -49,3 +53,12 @@ def test_what_the_machine_could_do_better_is_reported(node: Subject, record_prop
     assert {OVERCOMMIT, BACKLOG} <= {path for path, value in settings.items() if value}, f"{node.name} shows only {settings}"
     for hint in kernel_hints(settings, node.entry.docker_host):
         record_property(HINT, hint)
+
+
+@pytest.mark.only_if.with_args(lambda inventory: not inventory.is_on_hosts)
+def test_an_engine_that_lets_other_machines_in_is_reported(
+    inventory: Inventory, subjects: dict[str, Subject], record_property: Callable[[str, object], None]
+) -> None:
+    info = subjects[inventory.nodes[0].name].engine.info()
+    if ip_address(inventory.declared.network.address).is_loopback and forwards_from_neighbours(info):
+        record_property(HINT, exposure_warning(info, inventory.network.subnet))

@@ -15,12 +15,14 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, run_container
 from topologies.hosts.docker_client import address_of, docker_client, is_local
+from topologies.hosts.exposure import exposure_warning, forwards_from_neighbours
 from topologies.hosts.host_check import OLDEST_ENGINE
 from topologies.hosts.http_proxy import has_proxy
 from topologies.hosts.kernel_settings import OVERCOMMIT, kernel_hints
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.pulumi_cli import install
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.ports_and_subnets import DEFAULT_SUBNETS
 
 PURPOSE = "doctor"
 ANSWER_SECONDS = 15
@@ -80,6 +82,7 @@ def _docker() -> Iterator[MachineCheck]:
     yield MachineCheck("docker", Result.OK, f"version {info['ServerVersion']} answers at {address_of()}")
     yield from (MachineCheck("docker setup", Result.FAILED, text) for text in _setup_problems(info))
     yield from judge_options(info)
+    yield from judge_exposure(info)
     yield from judge_proxy(info, os.environ)
     yield judge_images(own)
     try:
@@ -102,6 +105,13 @@ def judge_options(info: Mapping[str, Any]) -> Iterator[MachineCheck]:
     """Note the features that the engine's security options rule out. Pure."""
     options = {option.partition(",")[0] for option in info.get("SecurityOptions") or ()}
     yield from (MachineCheck("docker options", Result.NOTE, text) for option, text in LIMITS.items() if option in options)
+
+
+def judge_exposure(info: Mapping[str, Any]) -> Iterator[MachineCheck]:
+    """Note an engine that lets other machines in. Only root could see whether a firewall rule keeps them out. Pure."""
+    if forwards_from_neighbours(info):
+        text = f"{exposure_warning(info, DEFAULT_SUBNETS)} (the rule also closes stacks with network.address)"
+        yield MachineCheck("firewall", Result.NOTE, text)
 
 
 def judge_proxy(info: Mapping[str, Any], environment: Mapping[str, str]) -> Iterator[MachineCheck]:
