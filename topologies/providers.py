@@ -454,11 +454,13 @@ def _with_consent(inventory: dict[str, Any]) -> dict[str, Any]:
 
 
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
+    from topologies.converge.address_changes import address_changes  # noqa: PLC0415
     from topologies.converge.scaling import reshape  # noqa: PLC0415
     from topologies.converge.shard_ids import complete_shard_lists  # noqa: PLC0415
     from topologies.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
     from topologies.hosts.left_volumes import mark_left_volumes  # noqa: PLC0415
     from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
+    from topologies.stack.inventory import Inventory  # noqa: PLC0415
 
     def report(line: str) -> None:
         print(line, flush=True)
@@ -476,5 +478,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
         remove_temporary_replicas(access.inventory, change.leaving, report)
         complete_shard_lists(access, str(olds.get("version") or "").split(), report)
         mark_left_volumes(access.inventory)
+    for line in address_changes(Inventory.model_validate(olds["inventory"]), access.inventory) if olds else ():
+        report(f"warning: {line}")
     versions = sorted({node.info.version for node in result.observation.nodes if node.info})
     return {**news, **kept, "version": " ".join(versions)}

@@ -20,6 +20,7 @@ from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER
 CONFIG = "/config"
 DATA = "/data"
 SCRIPTS = "scripts"
+DATA_CONF = "data/declared.conf"
 CA_FILE = "ca.crt"
 """In the folder of each kind of node: the certificates with which servers and clients check each other."""
 TLS_ARGUMENT = "tls"
@@ -49,7 +50,7 @@ def _data_conf(plan: Plan, passwords: Mapping[str, str]) -> str:
     }
     if plan.spec.topology == "cluster":
         own["cluster-config-file"] = "nodes.conf"
-        if plan.spec.tls.is_on or plan.spec.network.announce:
+        if plan.spec.tls.is_on or plan.spec.announces_published_ports:
             own["cluster-port"] = str(BUS_PORT)  # else it would follow the port for clients
     return as_file(own | data_node_parameters(plan.spec) | _encryption(plan.spec, "data"))
 
@@ -127,8 +128,8 @@ def _node_env(plan: Plan, node: PlannedNode) -> str:
         "INDEX": plan.index,
         "ADDRESS": node.announced_address,
         "PORT": node.plain_port,
-        **({"PORT_BASE": addressing_of(spec, plan.index).port_base} if spec.network.announce else {}),
-        **({"TLS_PORT_OFFSET": tls_port_offset(spec)} if spec.network.announce else {}),
+        **({"PORT_BASE": addressing_of(spec, plan.index).port_base} if spec.announces_published_ports else {}),
+        **({"TLS_PORT_OFFSET": tls_port_offset(spec)} if spec.announces_published_ports else {}),
         "TLS_MODE": spec.tls.mode,
         "LINK_PORT": plan.data_nodes[0].port,
         "BUS_PORT": node.bus_port,
@@ -160,7 +161,7 @@ def stack_files(
     """
     files = {f"{node.name}/node.env": _node_env(plan, node) for node in (*plan.nodes, *plan.surge)}
     files |= {f"data/{name}": text for name, text in _logins(plan.spec, "data", passwords, logins or {}).items()}
-    files["data/declared.conf"] = _data_conf(plan, passwords)
+    files[DATA_CONF] = _data_conf(plan, passwords)
     if plan.sentinels:
         files |= {f"sentinel/{name}": text for name, text in _logins(plan.spec, "sentinel", passwords, logins or {}).items()}
         files["sentinel/declared.conf"] = _sentinel_conf(plan, passwords)
@@ -174,7 +175,10 @@ def stack_files(
 def files_on_host(plan: Plan, docker_host: str, files: Mapping[str, str]) -> dict[str, str]:
     """The files that the nodes on a Docker host need; private keys of other nodes stay away from it."""
     elsewhere = {node.name for node in (*plan.nodes, *plan.surge) if node.docker_host != docker_host}
-    return {path: text for path, text in files.items() if path.partition("/")[0] not in elsewhere}
+    own = {path: text for path, text in files.items() if path.partition("/")[0] not in elsewhere}
+    if plan.spec.announces_hosts:  # a node that moves here announces this host from its first start
+        own[DATA_CONF] += as_file({"cluster-announce-hostname": plan.host_address(docker_host)})
+    return own
 
 
 def _logins(spec: Spec, kind: Kind, passwords: Mapping[str, str], logins: Mapping[str, Any]) -> dict[str, str]:

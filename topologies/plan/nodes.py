@@ -42,7 +42,7 @@ TLS_LABEL = f"{LABEL_PREFIX}.tls"
 PLACES_LABEL = f"{LABEL_PREFIX}.places"
 """On the carrier of every Docker host: which node is on which host, as `written_places` gives it. None without `hosts`."""
 PORT_LABEL = f"{LABEL_PREFIX}.port"
-"""With `network.announce`, on each node: its port for plaintext, which is the same inside the network and on the Docker host."""
+"""On each node that announces its published ports: its port for plaintext, which is the same on both sides."""
 DEFAULT_FILES: int = LimitsSpec.model_fields["files"].default
 
 
@@ -53,7 +53,7 @@ class PlannedNode:
     Inside the network it listens on `plain_port`, unless it refuses plaintext, and on `tls_port`. They are published as
     `plain_host_port` and `tls_host_port`. A port that does not exist is 0.
 
-    With `network.announce` the ports inside are the published ones: a node announces one port to clients and replicas alike.
+    If it announces its published ports, it listens on those inside too: a node announces one port to clients and replicas alike.
     """
 
     name: str
@@ -145,6 +145,10 @@ class Plan:
         """The address on which a Docker host publishes ports."""
         return self.spec.hosts[docker_host].address if docker_host in self.spec.hosts else self.spec.network.address
 
+    def announced_name(self, node: PlannedNode) -> str | None:
+        """What a cluster gives its clients in place of the node's address in the network."""
+        return node.host if self.spec.announces_hosts else self.spec.network.announce
+
     def host_of(self, name: str) -> str:
         """The Docker host of the node called `name`."""
         return next(node.docker_host for node in self.nodes if node.name == name)
@@ -202,7 +206,7 @@ def node_name(spec: Spec, shard: int, member: int) -> str:
 
 def tls_port_offset(spec: Spec) -> int:
     """How far a node's port for TLS is above its port for plaintext, inside the network."""
-    return TLS_PORT_DISTANCE if spec.network.announce else 1
+    return TLS_PORT_DISTANCE if spec.announces_published_ports else 1
 
 
 def image_of(spec: Spec) -> str:
@@ -261,7 +265,7 @@ def make_plan(
     def node(name: str, kind: Kind, shard: int, member: int, octet: int) -> PlannedNode:
         sentinel = kind == "sentinel"
         address = addressing.address(octet)
-        tls, publish, announce = spec.tls, spec.network.publish, spec.network.announce
+        tls, publish, announce = spec.tls, spec.network.publish, spec.announces_published_ports
         offset = octet + port_shift(shard, tls.is_on)
         port = addressing.host_port(offset) if announce else SENTINEL_PORT if sentinel else DATA_PORT
         docker_host = all_places.get((shard, member), LOCAL_HOST)

@@ -167,7 +167,7 @@ def connection(plan: Plan, passwords: Mapping[str, str], ca: str = "", primary: 
             "inside": side(inside, scheme) | _endpoint_urls(plan, login, True) | ({"address_remap": within} if within else {}),
             "host": side(outside, scheme)
             | _endpoint_urls(plan, login, False)
-            | {"address_remap": {} if name else _remap(plan, outside)},
+            | {"address_remap": {} if plan.spec.announces_published_ports else _remap(plan, outside)},
         }
 
     plain = sides(
@@ -227,7 +227,7 @@ def with_primary(connection: Mapping[str, Any], inventory: Inventory, name: str)
 def _remap(plan: Plan, at: Callable[[PlannedNode], tuple[str, int]]) -> dict[str, str]:
     """Where clients reach what nodes announce, as far as it is elsewhere."""
     announced = {
-        (plan.spec.network.announce or node.client_address, port): at(node)
+        (plan.announced_name(node) or node.client_address, port): at(node)
         for node in plan.nodes
         for port in (node.port, node.tls_port, node.plain_port)
         if port

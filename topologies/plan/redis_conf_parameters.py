@@ -28,7 +28,7 @@ def data_node_parameters(spec: Spec) -> dict[str, str]:
     memory, replication = spec.memory, spec.replication
     backlog = replication.backlog if spec.replica_count else min(replication.backlog, BACKLOG_WITHOUT_REPLICAS)
     values: dict[str, str] = {
-        **({} if spec.network.announce else {"port": str(DATA_PORT)}),  # else each node has its own
+        **({} if spec.announces_published_ports else {"port": str(DATA_PORT)}),  # else each node has its own
         "protected-mode": "no",  # users and passwords guard every address
         "maxclients": str(min(DEFAULT_MAXCLIENTS, spec.limits.files - RESERVED_FILES)),
         "maxmemory": str(memory.maxmemory),
@@ -53,7 +53,9 @@ def data_node_parameters(spec: Spec) -> dict[str, str]:
             "cluster-require-full-coverage": "yes" if spec.cluster.full_coverage else "no",
         }
     if spec.network.announce:
-        values |= {"cluster-announce-hostname": spec.network.announce, "cluster-preferred-endpoint-type": "hostname"}
+        values["cluster-announce-hostname"] = spec.network.announce
+    if spec.announces_published_ports:
+        values["cluster-preferred-endpoint-type"] = "hostname"
     if policy_of(spec).fails_over_at_once:
         values["crash-memcheck-enabled"] = "no"  # else a server tests all its memory between a segfault and its exit
     if spec.backup.point_in_time:
@@ -71,7 +73,7 @@ def tls_parameters(spec: Spec, kind: Kind) -> dict[str, str]:
     port = SENTINEL_PORT if kind == "sentinel" else DATA_PORT
     links = "yes" if spec.encrypts_links else "no"
     return {
-        **({} if spec.network.announce else {"port": str(port), "tls-port": str(port + 1)}),
+        **({} if spec.announces_published_ports else {"port": str(port), "tls-port": str(port + 1)}),
         **({} if spec.tls.accepts_plaintext else {"port": "0"}),
         "tls-auth-clients": "no",
         "tls-replication": links,

@@ -78,7 +78,7 @@ def address_remap(inventory: Inventory, in_network: bool) -> dict[str, tuple[str
     """Map each `address:port` that a node announces to where clients must connect instead. Equal pairs are left out."""
     reach = inside_endpoint if in_network else endpoint
     ports = [(node, port) for node in inventory.nodes for port in dict.fromkeys((node.port, node.tls_port)) if port]
-    announced = {(inventory.announced_name or node.address, port): reach(node) for node, port in ports}
+    announced = {(inventory.announced_host(node), port): reach(node) for node, port in ports}
     return {f"{host}:{port}": where for (host, port), where in announced.items() if where != (host, port)}
 
 

@@ -289,6 +289,9 @@ class NetworkArgs(TypedDict, total=False):
     announce: str | None
     """cluster only: `localhost`, or a DNS name or address of the Docker host. Nodes redirect clients there, so that programs
     outside Docker need no address map"""
+    announce_hosts: bool
+    """for a cluster with `hosts`: nodes redirect clients to the address of each node's host, so that programs outside Docker
+    need no address map; `init` turns it on"""
 
 
 class PasswordSourceArgs(TypedDict, total=False):

@@ -24,6 +24,9 @@ replication:
 topology: cluster         # keys are spread over shards; a replica takes over when its primary fails
 shards: 3
 replicas: 1               # of each shard
+
+network:
+  announce_hosts: true    # if you add `hosts`: clients outside Docker need only the URL
 """,
 }
 _SETTINGS = """

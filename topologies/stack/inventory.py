@@ -213,6 +213,19 @@ class Inventory(_Frozen):
         return name
 
     @property
+    def announces_hosts(self) -> bool:
+        """Whether a cluster gives its clients the address of each node's Docker host."""
+        return self.topology == "cluster" and self.is_on_hosts and bool(self.spec.get("network", {}).get("announce_hosts"))
+
+    @property
+    def announces_published_ports(self) -> bool:
+        return bool(self.announced_name) or self.announces_hosts
+
+    def announced_host(self, node: NodeEntry) -> str:
+        """The name or address to which a cluster or a sentinel sends the clients of a node."""
+        return node.host if self.announces_hosts else self.announced_name or node.address
+
+    @property
     def has_password_only_login(self) -> bool:
         return bool(self.spec.get("password_only_login"))
 
@@ -248,9 +261,9 @@ class Inventory(_Frozen):
         """The node with this address inside the network; None when it is not part of this stack.
 
         The port only decides between nodes that share an address. While TLS is switched on or off, others know the former one.
-        Under the `announced_name`, the port alone decides.
+        Under the `announced_name` or the address of an announced host, the port alone decides.
         """
-        if address == self.announced_name:
+        if self.announces_published_ports and address in map(self.announced_host, self.nodes):
             return next((node for node in self.nodes if port in dict(node.published)), None)
         found = [node for node in self.nodes if node.address == address]
         return next((node for node in found if node.port == port), found[0] if found else None)

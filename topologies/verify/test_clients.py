@@ -107,7 +107,7 @@ def test_an_application_inside_the_network_connects_with_the_output_alone(
             f"set -- $1 {inside_endpoint(inventory.data_nodes[0])[1]}\n"  # as `address_remap` says
         )
         first, at = "$1", "$2"
-    elif inventory.topology == "replication" or inventory.announced_name:  # redis-cli has no address map to follow redirects with
+    elif inventory.topology == "replication" or inventory.announces_published_ports:  # redis-cli takes no address map
         question, answer = (f"EXISTS {key}", "0") if is_cluster else ("ROLE", "master")
         probes = "".join(
             f'[ "$({ask(user, host, port, question)} | head -n 1)" = {answer} ] && set -- {host} {port}\n'
@@ -133,7 +133,7 @@ def test_a_client_inside_the_network_without_a_password_is_refused(inventory: In
 
 def test_the_output_names_every_node_for_the_host(connection: dict[str, Any], inventory: Inventory) -> None:
     wanted = {f"{node.address}:{node.port}": "{}:{}".format(*endpoint(node)) for node in inventory.nodes}
-    if inventory.announced_name:
+    if inventory.announces_published_ports:
         assert not connection["host"]["address_remap"]
     elif inventory.declared.network.publish:
         assert wanted.items() <= connection["host"]["address_remap"].items()

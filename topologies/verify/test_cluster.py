@@ -133,7 +133,7 @@ def redirect(data_node: Subject) -> tuple[ClusterNode, str]:
     return owner, refusal.rpartition(" ")[2]
 
 
-@pytest.mark.only_if.with_args(lambda inventory: not inventory.announced_name)
+@pytest.mark.only_if.with_args(lambda inventory: not inventory.announces_published_ports)
 def test_a_wrong_node_sends_the_client_to_the_right_one_by_its_address_in_the_network(
     data_node: Subject, inventory: Inventory
 ) -> None:
@@ -142,8 +142,9 @@ def test_a_wrong_node_sends_the_client_to_the_right_one_by_its_address_in_the_ne
     assert inventory.at(owner.address)
 
 
-@pytest.mark.only_if.with_args(lambda inventory: inventory.announced_name)
+@pytest.mark.only_if.with_args(lambda inventory: inventory.announces_published_ports)
 def test_a_wrong_node_sends_the_client_to_the_right_one_by_the_announced_name(data_node: Subject, inventory: Inventory) -> None:
     owner, target = redirect(data_node)
-    assert target == f"{inventory.announced_name}:{owner.port}"
-    assert inventory.at(owner.address)
+    node = inventory.at(owner.address)
+    assert node
+    assert target == f"{inventory.announced_host(node)}:{owner.port}"

@@ -1,16 +1,20 @@
 """`network.announce`: what is refused, and that ports are the same on both sides."""
 
 import pytest
+import yaml
 
 from tests.unit.observations import inventory_of
 from tests.unit.plan.test_nodes import plan_of
 from tests.unit.provision import test_conflicts as conflicts
 from tests.unit.spec.test_checks import SPREAD, problems, warnings
 from topologies.plan.certificates import certified_names
+from topologies.plan.config_files import files_on_host, stack_files
 from topologies.plan.outputs import connection
+from topologies.security.acl_rules import DATA_NODES
 from topologies.servers.node_connections import address_remap, plain_endpoint
 from topologies.servers.replies import cluster_nodes
 from topologies.spec.spellings import standard_spelling
+from topologies.spec.starter import starter_spec
 
 NAME = "redis.example.com"
 
@@ -98,3 +102,30 @@ def test_nodes_that_exist_keep_the_ports_on_which_they_listen(before, after, is_
     plan = conflicts.plan_of(**after)
     found = conflicts.problems(plan, conflicts.engine_with(plan, containers=conflicts.standing(conflicts.plan_of(**before))))
     assert ["cannot change while it is up" in problem for problem in found] == [True] * is_refused
+
+
+OWN_HOSTS = {**SPREAD, "network": {"announce_hosts": True}}
+
+
+def test_on_several_hosts_each_node_announces_its_own():
+    plan, inventory = plan_of("cluster", **OWN_HOSTS), inventory_of("cluster", **OWN_HOSTS)
+    files, found = stack_files(plan, dict.fromkeys(DATA_NODES, "secret")), connection(plan, {"app": "secret"})
+    assert found["host"]["address_remap"] == {} == address_remap(inventory, in_network=False)
+    for node in inventory.nodes:
+        assert f"cluster-announce-hostname {node.host}\n" in files_on_host(plan, node.docker_host, files)["data/declared.conf"]
+        assert node.port == node.host_port and node.host in certified_names(plan)[node.name]
+        assert found["inside"]["address_remap"][f"{node.host}:{node.port}"] == f"{node.address}:{node.port}"
+        assert inventory.at(node.host, node.port) == inventory.at(node.address) == node
+
+
+def test_what_init_writes_changes_nothing_on_one_engine_and_announces_on_several():
+    written = yaml.safe_load(starter_spec("shop.yaml", "cluster"))
+    assert written["network"] == OWN_HOSTS["network"]
+    assert plan_of("cluster", network=written["network"]).nodes == plan_of("cluster").nodes
+    assert warnings("cluster", {"network": written["network"]}) == warnings("cluster", {})
+    assert {node.port for node in plan_of("cluster", **SPREAD).nodes} == {6380}
+
+
+def test_announced_hosts_are_for_clusters_of_up_to_24_shards():
+    assert any("use up to 24 shards" in problem for problem in problems("cluster", {**OWN_HOSTS, "shards": 25}))
+    assert any("has no effect" in warning for warning in warnings("sentinel", OWN_HOSTS))

@@ -172,8 +172,8 @@ def _inside_ports(plan: Plan, state: EngineState) -> Iterator[str]:
     planned = {node.container: node.labels.get(PORT_LABEL) for node in plan.nodes}
     if any(found.labels.get(PORT_LABEL) != planned[found.name] for found in own_containers(plan, state) if found.name in planned):
         yield advised(
-            f"network.announce, and with it network.port_base, decide on which ports the nodes of stack {plan.stack} listen, "
-            "and these cannot change while it is up; set it back",
+            f"network.announce{'_hosts' if plan.spec.hosts else ''}, and with it network.port_base, decide on which ports the "
+            f"nodes of stack {plan.stack} listen, and these cannot change while it is up; set it back",
             Remedy.DOWN(plan.stack, when="to change it and keep the data", then="`up`"),
         )
 

@@ -108,7 +108,7 @@ def _entry(plan: Plan, container: FoundContainer) -> NodeEntry:
     octet = Addressing.data_octet(shard, member) if shard else Addressing.sentinel_octet(member)
     address = str(IPv4Network(plan.subnet).network_address + octet)
     usual = DATA_PORT if shard else SENTINEL_PORT
-    plain = addressing_of(plan.spec, plan.index).host_port(octet) if plan.spec.network.announce else usual
+    plain = addressing_of(plan.spec, plan.index).host_port(octet) if plan.spec.announces_published_ports else usual
     first = min(container.published, default=0)
     tls = plain + tls_port_offset(plan.spec) if plan.spec.tls.is_on else 0
     port = tls if plan.spec.encrypts_links else plain

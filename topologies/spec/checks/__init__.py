@@ -6,7 +6,7 @@ were measured; docs/performance.md says how.
 
 from collections.abc import Callable, Iterator
 
-from topologies.spec.checks.announce import announced_name
+from topologies.spec.checks.announce import announced_hosts, announced_name
 from topologies.spec.checks.backup import certificate_authority, point_in_time, rehearsal, time_zone
 from topologies.spec.checks.endpoint import endpoint
 from topologies.spec.checks.engine import engine_and_image, traps_in_parameters
@@ -44,6 +44,7 @@ CHECKS: tuple[Callable[[Spec], Iterator[SpecFinding]], ...] = (
     network,
     endpoint,
     announced_name,
+    announced_hosts,
     encryption,
     rotation,
     hosts,

@@ -1,4 +1,4 @@
-"""`network.announce`: the name to which the nodes of a cluster redirect clients."""
+"""`network.announce` and `network.announce_hosts`: the names to which the nodes of a cluster redirect clients."""
 
 import re
 from collections.abc import Iterator
@@ -9,6 +9,7 @@ from topologies.spec.ports_and_subnets import TLS_PORT_DISTANCE
 from topologies.spec.problems import SpecFinding, refuse, warn
 
 ANNOUNCE = "network.announce"
+ANNOUNCE_HOSTS = "network.announce_hosts"
 LOCALHOST = "localhost"
 _LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 HOST_NAME = re.compile(rf"(?=.{{1,253}}$)({_LABEL}\.)*(?!\d+$){_LABEL}")
@@ -30,6 +31,14 @@ def announced_name(spec: Spec) -> Iterator[SpecFinding]:
         )
 
 
+def announced_hosts(spec: Spec) -> Iterator[SpecFinding]:
+    """Without `hosts` it is silently without effect, because `init` writes it before the spec has any."""
+    if spec.network.announce_hosts and spec.topology != "cluster":
+        yield warn(ANNOUNCE_HOSTS, True, "but has no effect, because only a cluster redirects clients", "remove it", "topology")
+    elif spec.announces_hosts and (problem := _too_many_shards(spec)):
+        yield refuse(ANNOUNCE_HOSTS, True, *problem)
+
+
 def bad_name(name: str) -> tuple[str, ...]:
     """Reason and remedy, if clients cannot connect to this name."""
     address = _as_address(name)
@@ -47,10 +56,13 @@ def _misfit(spec: Spec, name: str) -> tuple[str, ...]:
         remedy = "remove it" if spec.topology == "standalone" else "remove it; endpoint: {} gives applications one address"
         return f"but only a cluster redirects its clients, and this is a {spec.topology} topology", remedy, "topology"
     if spec.hosts:
-        remedy = "remove it, and give clients outside the network the address_remap of `redis-topologies connection --json`"
-        return "but one name cannot lead to several Docker hosts", remedy, "hosts"
+        return "but one name cannot lead to several Docker hosts", f"set {ANNOUNCE_HOSTS}: true in its place", "hosts"
     if not spec.network.publish:
         return f"but with network.publish false nothing listens at {name}", "remove one of them", "network.publish"
+    return _too_many_shards(spec)
+
+
+def _too_many_shards(spec: Spec) -> tuple[str, ...]:
     if spec.tls.is_on and spec.shard_count > TLS_PORT_DISTANCE:
         reason = f"but with TLS there are such ports for {TLS_PORT_DISTANCE} shards only"
         return reason, f"use up to {TLS_PORT_DISTANCE} shards, or remove it", "shards", "tls.mode"

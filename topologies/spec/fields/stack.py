@@ -225,6 +225,11 @@ class NetworkSpec(_Model):
         description="cluster only: `localhost`, or a DNS name or address of the Docker host. Nodes redirect clients there, so "
         "that programs outside Docker need no address map",
     )
+    announce_hosts: Flag = Field(
+        False,
+        description="for a cluster with `hosts`: nodes redirect clients to the address of each node's host, so that programs "
+        "outside Docker need no address map; `init` turns it on",
+    )
 
 
 class HostSpec(_Model):
@@ -423,6 +428,16 @@ class Spec(_Model):
     def has_spreaders(self) -> bool:
         """Whether agents on the hosts spread the primaries. Only in a cluster do the primaries vote."""
         return self.healing.spread and self.topology == "cluster" and bool(self.hosts) and self.replica_count > 0
+
+    @property
+    def announces_hosts(self) -> bool:
+        """Whether each node gives clients the address of its own Docker host."""
+        return self.network.announce_hosts and self.topology == "cluster" and bool(self.hosts)
+
+    @property
+    def announces_published_ports(self) -> bool:
+        """Whether nodes send clients to their published ports. They then listen on the same ports inside the network."""
+        return bool(self.network.announce) or self.announces_hosts
 
     @property
     def encrypts_links(self) -> bool:
