@@ -15,10 +15,11 @@ from topologies.provision.resources import topology as topology_module
 from topologies.provision.resources.node_resources import node_container
 from topologies.provision.resources.topology import Topology, TopologyArgs
 from topologies.security.acl_rules import DATA_NODES
+from topologies.security.certificate_authority import new_authority
 from topologies.spec.fields.stack import Spec
 
 PASSWORDS = {user: f"{user}-secret" for user in DATA_NODES}
-CERTIFICATE = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+CERTIFICATE = new_authority("shop").certificates
 CONTAINER = "docker:index/container:Container"
 
 

@@ -1,6 +1,7 @@
 """Rotates the passwords, certificates or certificate authority of a running stack without downtime."""
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from functools import partial
 from typing import Annotated
 
@@ -8,10 +9,12 @@ import typer
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, InvalidInput, Unreachable, UsageError
-from topologies.health.observation import observe
+from topologies.health.observation import Observation, observe
 from topologies.hosts.state_guard import current_access
 from topologies.next_steps import Blank, Remedy, advised
-from topologies.rotation.progress import is_unfinished
+from topologies.rotation.authority import authority_term
+from topologies.rotation.progress import authority_warning, is_unfinished, is_waiting
+from topologies.rotation.renewal import require_lasting, take_renewed_files
 from topologies.rotation.rotate_secrets import (
     Begin,
     all_of,
@@ -21,10 +24,12 @@ from topologies.rotation.rotate_secrets import (
     revoke_expired,
     rotate,
 )
-from topologies.rotation.schedule import What, what_is_due
-from topologies.security.ca_folder import ca_folder
+from topologies.rotation.schedule import What, expiring, what_is_due
+from topologies.security.ca_folder import CA_KEY, ca_folder
 from topologies.spec.durations import seconds_of
+from topologies.stack.inventory import Access
 from topologies.stack.pending_edits import take_over_settings
+from topologies.stack.stack import Stack
 
 
 def main(
@@ -38,7 +43,7 @@ def main(
         ),
     ] = None,
     if_due: Annotated[
-        bool, typer.Option("--if-due", help="Replace what is older than the spec allows, and continue without waiting. For cron.")
+        bool, typer.Option("--if-due", help="Replace what expires soon or is older than the spec allows; never wait. For cron.")
     ] = False,
     as_json: JsonOption = False,
 ) -> ExitCode:
@@ -51,53 +56,86 @@ def main(
         raise UsageError("say what to replace, for example `passwords`, or use --if-due")
     if user and what != "passwords":
         raise UsageError("--user goes with `passwords` only")
-    console = make_console(stderr=True)
     access = current_access(stack)
     take_over_settings(stack)
-    settings = access.inventory.declared.rotation
-    grace_seconds = seconds_of(settings.grace) if grace is None else grace
-    observation = observe(access)
-    wanted: Sequence[What] = [what] if what else [*what_is_due(access.inventory, settings, observation)]
+    if what is None:
+        has_acted = _rotate_what_is_due(stack, access, grace)
+    else:
+        has_acted = True
+        if what == "passwords" and not user and (own := access.inventory.own_password_users):
+            _report(f"your own passwords stay as they are: {', '.join(own)}")
+        _rotate(stack, observe(access), _begins(stack, grace, user or ())[what], what)
+    rotations = stack.rotations()
+    if as_json:
+        shown = rotations.model_dump(mode="json", exclude_defaults=True) if has_acted or rotations.unfinished else {}
+        print_json({"stack": stack.name, **shown})
+    elif if_due and rotations.unfinished:
+        until = f"{rotations.ends:%Y-%m-%d %H:%M:%S} UTC" if rotations.ends else "the next step"
+        make_console().print(f"applications have until {until} to use the new `connection`; then --if-due continues")
+    else:
+        make_console().print("done" if has_acted else "nothing is due")
+    return ExitCode.OK
 
-    def report(line: str) -> None:
-        console.print(f"rotate: {line}")
 
-    has_revoked = if_due and revoke_expired(stack, report)
-    if not wanted and not is_unfinished(stack.rotations(), access.inventory):
-        if as_json:
-            print_json({"stack": stack.name})
-        else:
-            make_console().print("done" if has_revoked else "nothing is due")
-        return ExitCode.OK
+def _begins(stack: Stack, grace: int | None, users: Sequence[str] = ()) -> dict[What, Begin]:
+    seconds = seconds_of(stack.access().inventory.declared.rotation.grace) if grace is None else grace
+    return {
+        "passwords": new_passwords(users, seconds),
+        "certificates": partial(new_certificates, base=stack.project.folder),
+        "ca": new_authority(seconds, shortens=grace is not None),
+    }
+
+
+def _rotate_what_is_due(stack: Stack, access: Access, grace: int | None) -> bool:
+    """Returns whether anything was changed. Only changes and warnings go to stderr, so that cron need mail nothing else."""
+    inventory, observation, now = access.inventory, observe(access), datetime.now(UTC)
+    folder = ca_folder(inventory.declared, stack.project.folder)
+    issued_in = folder if folder and not (folder / CA_KEY).exists() else None
+    if expiring(observation):
+        _require_folder(stack)
+    has_acted = revoke_expired(stack, _report)
+    if issued_in:
+        has_acted |= take_renewed_files(stack, issued_in, observation, _report)
+    rotations, begins = stack.rotations(), _begins(stack, grace)
+    due = [*what_is_due(inventory, observation, rotations, issues_certificates=not issued_in)]
+    if (term := authority_term(inventory)) and observation.at >= term.notice:
+        begins["ca"] = new_authority(max(0, term.expires - observation.at))  # applications get all the time that is left
+    can_wait = is_waiting(rotations, stack.access().inventory) and rotations.ends is not None and now < rotations.ends
+    if due or (is_unfinished(rotations, stack.access().inventory) and not can_wait):
+        _rotate(stack, observation, all_of([begins[one] for one in due]), None)
+        has_acted = True
+    if term and term.expires <= observation.at and not folder:
+        _report("the certificate authority had expired; applications that do not trust the new one need the new `connection`")
+    access = stack.access()
+    require_lasting(observe(access) if has_acted else observation, access.inventory, issued_in)
+    if warning := authority_warning(access.inventory, now):
+        _report(warning)
+    return has_acted
+
+
+def _rotate(stack: Stack, observation: Observation, begin: Begin, awaited: What | None) -> None:
     if silent := [node.name for node in observation.nodes if not node.reachable]:
         raise Unreachable(
             f"{', '.join(silent)} would miss the new secrets, because nothing answers there",
             Remedy.UP(stack, then="this command again"),
         )
-    if (folder := ca_folder(access.inventory.declared, stack.project.folder)) and not folder.is_dir():
+    _require_folder(stack)
+    try:
+        rotate(stack, begin, _report, wait=awaited is not None, waits_for_authority=awaited == "ca")
+    except KeyboardInterrupt:
+        _report("interrupted; nobody is locked out, and the same command, or --if-due, continues")
+        raise
+
+
+def _require_folder(stack: Stack) -> None:
+    if (folder := ca_folder(stack.access().inventory.declared, stack.project.folder)) and not folder.is_dir():
         raise InvalidInput(
             advised(
                 f"{folder}, the folder of tls.ca, is gone",
                 Remedy.UP(stack, Blank("FILE"), when="if it has moved with the spec to FILE"),
             )
         )
-    begins: dict[What, Begin] = {
-        "passwords": new_passwords(user or (), grace_seconds),
-        "certificates": partial(new_certificates, base=stack.project.folder),
-        "ca": new_authority(grace_seconds),
-    }
-    if what == "passwords" and not user and (own := access.inventory.own_password_users):
-        report(f"your own passwords stay as they are: {', '.join(own)}")
-    try:
-        done = rotate(stack, all_of([begins[one] for one in wanted]), report, wait=not if_due)
-    except KeyboardInterrupt:
-        console.print("rotate: interrupted; nobody is locked out, and the same command, or --if-due, continues")
-        raise
-    if as_json:
-        print_json({"stack": stack.name, **done.model_dump(mode="json", exclude_defaults=True)})
-    elif done.unfinished:
-        until = f"{done.ends:%Y-%m-%d %H:%M:%S} UTC" if done.ends else "the next step"
-        make_console().print(f"applications have until {until} to use the new `connection`; then --if-due continues")
-    else:
-        make_console().print("done")
-    return ExitCode.OK
+
+
+def _report(line: str) -> None:
+    make_console(stderr=True).print(f"rotate: {line}")

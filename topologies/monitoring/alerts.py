@@ -346,6 +346,11 @@ or max by (stack, docker_host) (redis_disk_free_bytes{$own})
         "RedisCertificateExpired", "redis_certificate_expires_seconds{$own} < time()", "0", "critical",
         "the certificate of $node of stack $stack has expired, so no client can connect", UP, lambda spec: spec.tls.is_on,
     ),
+    Alert(
+        "RedisAuthorityEnds", "redis_certificate_authority_notice_seconds{$own} < time()", "10", "warning",
+        "the applications of stack $stack must get a new certificate authority; status says by when",
+        applies=lambda spec: spec.tls.is_on, unseen="",
+    ),
     # Usually the limit of all clients together (maxmemory-clients) is reached before that of a single one.
     Alert(
         "RedisSlowConsumer",

@@ -5,9 +5,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from topologies.monitoring.alerts import rules
-from topologies.monitoring.image import ELSEWHERE
+from topologies.monitoring.image import AUTHORITY_NOTICE, ELSEWHERE
 from topologies.monitoring.receivers import receiver_block
 from topologies.monitoring.targets import USER, backup_targets, disk_targets, endpoint_targets, scrape_targets
+from topologies.rotation.authority import authority_term
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.inventory import Inventory
 
@@ -24,6 +25,7 @@ def registration(outputs: Mapping[str, Any], passwords: Mapping[str, str], setti
         "password": passwords[USER],
         ELSEWHERE: inventory.is_on_hosts,
         "ca": inventory.ca,
+        **({AUTHORITY_NOTICE: 0 if term.has_successor else round(term.notice)} if (term := authority_term(inventory)) else {}),
         "rules": rules(inventory),
         "receivers": receiver_block(settings),
         "heartbeat": settings.heartbeat and settings.heartbeat.get_secret_value(),

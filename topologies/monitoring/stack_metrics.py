@@ -1,4 +1,4 @@
-"""Metrics of stacks that no server reports: the disk under their volumes, and operations that are under way."""
+"""Metrics of stacks that no server reports: the disk under their volumes, the end of their authority, and operations."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
@@ -25,6 +25,8 @@ def metrics(
     """One line per series. Other machines report their disks themselves."""
     for stack, known in stacks.items():
         yield f"redis_stack_info{{{label_text({'stack': stack, **known.get('info', {})})}}} 1\n"
+        if (notice := known.get(image.AUTHORITY_NOTICE)) is not None:
+            yield f"redis_certificate_authority_notice_seconds{{{label_text({'stack': stack})}}} {notice}\n"
         if not known.get(image.ELSEWHERE):
             yield from disk_metrics({"stack": stack}, free, size)
     yield from sorted({f"redis_operation{{{label_text(labels)}}} 1\n" for labels in operations})

@@ -14,6 +14,7 @@ from typing import IO, Any
 
 from topologies.pulumi_cli import state_file
 from topologies.pulumi_cli.failures import NoPassphrase
+from topologies.pulumi_cli.history import OWN_PROJECT, prune_history
 from topologies.pulumi_cli.processes import PulumiLock, locks_in, require_dead
 from topologies.pulumi_cli.workspace import Workspace, events_in
 
@@ -149,15 +150,21 @@ class PulumiStack:
 
     def up(self, *options: str, seconds: float = UPDATE_SECONDS) -> str:
         """Run `pulumi up` without questions and output; returns what changed, for example `2 created, 17 unchanged`."""
-        self.forget()
+        self._before_change()
         return changes_in(self.run("up", "--yes", "--skip-preview", "--json", *options, seconds=seconds))
 
     def run_in_terminal(
         self, arguments: Sequence[str], variables: Mapping[str, str] | None = None, stdout: IO[Any] | None = None
     ) -> int:
         """Run a Pulumi command with its own display; returns one of our exit codes."""
-        self.forget()
+        self._before_change()
         return self.workspace.run_in_terminal([*arguments, *self._option], {**self.variables, **(variables or {})}, stdout)
+
+    def _before_change(self) -> None:
+        """The history of a user's own program is not ours to delete."""
+        self.forget()
+        if self.name and self.workspace.project_name == OWN_PROJECT and (backend := self.workspace.backend_folder):
+            prune_history(backend, OWN_PROJECT, self.name)
 
     # ---- Pulumi's own locks ---------------------------------------------------------------------------------------------------
 

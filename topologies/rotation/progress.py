@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from topologies.health.certificates import day
-from topologies.security.certificate_lifetimes import renewal_time
+from topologies.rotation.authority import authority_term
 from topologies.security.rotation_phases import Rotations
 from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Inventory
@@ -12,13 +12,22 @@ from topologies.stack.inventory import Inventory
 
 def is_unfinished(rotations: Rotations, inventory: Inventory) -> bool:
     """Whether a phase is left, or the last one is in the configuration, but was never carried out."""
+    return rotations.unfinished or _lacks_last_update(rotations, inventory)
+
+
+def is_waiting(rotations: Rotations, inventory: Inventory) -> bool:
+    """Whether all that is left is the end of a grace period."""
+    return rotations.waiting and not _lacks_last_update(rotations, inventory)
+
+
+def _lacks_last_update(rotations: Rotations, inventory: Inventory) -> bool:
     old_password = any(
         login.generation == rotations.passwords[user].generation if login.expires else login.also_valid
         for user, login in inventory.logins.items()
-        if user in rotations.passwords
+        if user in rotations.passwords and rotations.passwords[user].phase == "done"
     )
-    old_authority = rotations.ca is not None and not inventory.declared.tls.ca and inventory.ca.count(PEM_END) > 1
-    return rotations.unfinished or old_password or old_authority
+    has_two_authorities = not inventory.declared.tls.ca and inventory.ca.count(PEM_END) > 1
+    return old_password or (rotations.ca is not None and rotations.ca.phase == "done" and has_two_authorities)
 
 
 def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Iterator[str]:
@@ -27,7 +36,7 @@ def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Itera
     if not is_unfinished(rotations, inventory):
         return
     yield from deadlines(rotations, now)
-    if not rotations.waiting or (rotations.ends and rotations.ends <= now):
+    if not is_waiting(rotations, inventory) or (rotations.ends and rotations.ends <= now):
         command = f"redis-topologies rotate --stack {inventory.stack} --if-due"
         yield f"a rotation is not finished; unless one is running, continue it: `{command}`"
 
@@ -58,20 +67,17 @@ def deadlines(rotations: Rotations, now: datetime) -> Iterator[str]:
 
 
 def authority_warning(inventory: Inventory, now: datetime) -> str | None:
-    """The authority that signs expires soon. `up` cannot renew certificates beyond that."""
-    if not inventory.ca:
+    """The authority that signs ends within months, and has no successor yet. No certificate can be renewed beyond its end."""
+    term = authority_term(inventory)
+    if term is None or term.has_successor or now.timestamp() < term.notice:
         return None
-    from topologies.security.certificate_authority import load  # noqa: PLC0415 - slow, and not every stack has TLS
-
-    authority = load(inventory.ca)
-    begins, expires = authority.not_valid_before_utc.timestamp(), authority.not_valid_after_utc.timestamp()
-    if now.timestamp() < renewal_time(begins, expires):
-        return None
-    is_from_folder = inventory.declared.tls.ca
     how = (
-        "docs/guide/tls.md#change-the-authority" if is_from_folder else f"`redis-topologies rotate --stack {inventory.stack} ca`"
+        "docs/guide/tls.md#change-the-authority says how to replace it"
+        if inventory.declared.tls.ca
+        else f"`redis-topologies rotate --stack {inventory.stack} --if-due` begins to replace it"
     )
-    return f"the certificate authority expires on {day(expires)}, and all certificates with it; replace it before: {how}"
+    verb = "expires" if now.timestamp() < term.expires else "expired"
+    return f"the certificate authority {verb} on {day(term.expires)}, and all certificates with it; {how}"
 
 
 def _time(moment: datetime) -> str:

@@ -13,8 +13,10 @@ from topologies.errors import CheckFailed, UsageError
 from topologies.hosts.update_stack import update_stack
 from topologies.next_steps import Remedy
 from topologies.progress import Report
-from topologies.rotation.progress import deadlines, expired_passwords
+from topologies.rotation.authority import authority_term
+from topologies.rotation.progress import deadlines, expired_passwords, is_waiting
 from topologies.security.ca_folder import CA_KEY, ca_folder
+from topologies.security.certificate_lifetimes import renewal_time
 from topologies.security.rotation_phases import Rotation, Rotations
 from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Inventory, Login
@@ -91,8 +93,11 @@ def new_certificates(rotations: Rotations, inventory: Inventory, base: Path = Pa
     return rotations.model_copy(update={"certificates": Rotation(generation=int(time.time()), phase="done")})
 
 
-def new_authority(grace_seconds: float) -> Begin:
-    """Another certificate authority, which signs all certificates. Raises UsageError when `up` has not made the present one."""
+def new_authority(grace_seconds: float, shortens: bool = False) -> Begin:
+    """Another certificate authority, which signs all certificates. Raises UsageError when `up` has not made the present one.
+
+    A rotation that has begun goes on; with `shortens`, its grace period ends after `grace_seconds` at the latest.
+    """
 
     def begin(rotations: Rotations, inventory: Inventory) -> Rotations:
         if folder := _require_certificates(inventory):
@@ -100,9 +105,11 @@ def new_authority(grace_seconds: float) -> Begin:
                 f"the authority of stack {inventory.stack} is your own, in {folder}; "
                 "docs/guide/tls.md#change-the-authority says how to change it step by step"
             )
-        goes_on = rotations.ca and (rotations.ca.phase != "done" or inventory.ca.count(PEM_END) > 1)
-        if goes_on:
-            return rotations
+        if (begun := rotations.ca) and (begun.phase != "done" or inventory.ca.count(PEM_END) > 1):
+            if not shortens or begun.phase != "accept":
+                return rotations
+            shorter = begun.model_copy(update={"grace_seconds": min(begun.grace_seconds, grace_seconds)})
+            return rotations.model_copy(update={"ca": shorter.ending_by(datetime.now(UTC) + timedelta(seconds=grace_seconds))})
         return rotations.model_copy(update={"ca": Rotation(generation=int(time.time()), grace_seconds=grace_seconds)})
 
     return begin
@@ -126,9 +133,10 @@ def all_of(begins: Iterable[Begin]) -> Begin:
     return begin
 
 
-def rotate(stack: Stack, begin: Begin, report: Report, wait: bool = True) -> Rotations:
+def rotate(stack: Stack, begin: Begin, report: Report, wait: bool = True, waits_for_authority: bool = True) -> Rotations:
     """Begin rotations and carry them out; returns them, unfinished only if not to `wait` for the end of a grace period.
 
+    Without `waits_for_authority` it waits for passwords only, because the grace period of an authority may last for months.
     Each step is reported when it has taken effect. A rotation that was interrupted is continued. Raises Busy while another one
     runs or an update cannot, and whatever `pulumi up` raises; the same call then continues.
     """
@@ -139,13 +147,19 @@ def rotate(stack: Stack, begin: Begin, report: Report, wait: bool = True) -> Rot
         begun = begin(rotations, stack.access().inventory)
         if begun != rotations:
             stack.store_rotations(begun)
-        return _continue(stack, rotations, begun, report, wait)
+        return _continue(stack, rotations, begun, report, lambda left: wait and _is_awaited(left, waits_for_authority))
 
 
-def _continue(stack: Stack, before: Rotations, rotations: Rotations, report: Report, wait: bool) -> Rotations:
+def _is_awaited(rotations: Rotations, with_authority: bool) -> bool:
+    return rotations.unfinished if with_authority else Rotations(passwords=rotations.passwords).unfinished
+
+
+def _continue(
+    stack: Stack, before: Rotations, rotations: Rotations, report: Report, waits: Callable[[Rotations], bool]
+) -> Rotations:
     """Carry out the phase in the configuration, then each following one as soon as it is due."""
     told: set[str] = set()
-    is_carried_out = rotations.waiting and _is_same_phase(before, rotations)
+    is_carried_out = is_waiting(rotations, stack.access().inventory) and _is_same_phase(before, rotations)
     while True:
         if not is_carried_out:
             _carry_out(stack, rotations)
@@ -155,16 +169,22 @@ def _continue(stack: Stack, before: Rotations, rotations: Rotations, report: Rep
             if deadline not in told:
                 told.add(deadline)
                 report(deadline)
-        following = rotations.advanced(now)
+        following = rotations.advanced(now, _latest_switch(stack.access().inventory, now))
         if following != rotations:
             stack.store_rotations(following)
             is_carried_out = _is_same_phase(rotations, following)
             before, rotations = rotations, following
-        elif rotations.unfinished and wait:
+        elif waits(rotations):
             is_carried_out = True
             time.sleep(POLL_SECONDS)
         else:
             return rotations
+
+
+def _latest_switch(inventory: Inventory, now: datetime) -> datetime | None:
+    """When a new authority has to sign at the latest, so that a few missed runs do not let the old one expire."""
+    term = authority_term(inventory)
+    return datetime.fromtimestamp(renewal_time(now.timestamp(), term.expires), UTC) if term else None
 
 
 def _is_same_phase(one: Rotations, other: Rotations) -> bool:
@@ -204,7 +224,8 @@ def _describe(before: Rotations, after: Rotations) -> str:
     lines = [f"{texts[phase]} {', '.join(names)}" for phase, names in users.items()]
     if after.certificates != before.certificates:
         lines.append("all nodes have new certificates")
-    if after.ca and (after.ca.phase != "done" or after.ca != before.ca):
+    is_still_waiting = after.ca is not None and after.ca.ends is not None
+    if after.ca and not is_still_waiting and (after.ca.phase != "done" or after.ca != before.ca):
         lines.append(
             {
                 "accept": "nodes trust a new certificate authority, too",

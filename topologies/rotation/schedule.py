@@ -1,31 +1,46 @@
 """What is older than the spec allows, or expires soon. Pure."""
 
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Literal
 
 from topologies.health.observation import Observation
-from topologies.rotation.progress import authority_warning
+from topologies.rotation.authority import authority_term
 from topologies.security.ca_folder import load_certificates
 from topologies.security.certificate_authority import issue_time
+from topologies.security.certificate_lifetimes import renewal_time
+from topologies.security.rotation_phases import Rotations
 from topologies.spec.durations import Duration, seconds_of
-from topologies.spec.fields.rotation import RotationSettings
 from topologies.stack.inventory import Inventory, Login
 
 What = Literal["passwords", "certificates", "ca"]
 
 
-def what_is_due(inventory: Inventory, settings: RotationSettings, observation: Observation) -> Iterator[What]:
-    """What has something older than `settings` allow. A password of unknown age was made by a release without rotation."""
+def what_is_due(
+    inventory: Inventory, observation: Observation, rotations: Rotations, issues_certificates: bool = True
+) -> Iterator[What]:
+    """What is older than the spec allows, or expires soon. A password of unknown age was made by a release without rotation."""
+    settings = inventory.declared.rotation
     if _is_older(min(_issued(inventory), default=0), settings.passwords, observation.at):
         yield "passwords"
+    if (term := authority_term(inventory)) is None:
+        return
     shown = [issue_time(node.certificate.begins) for node in observation.nodes if node.certificate]
-    if shown and _is_older(min(shown), settings.certificates, observation.at):
+    # One that ends with its authority would be replaced by another that does, more and more often.
+    can_be_extended = any(expires < term.expires for expires in expiring(observation).values())
+    if (issues_certificates and can_be_extended) or (shown and _is_older(min(shown), settings.certificates, observation.at)):
         yield "certificates"
-    authorities = [issue_time(one.not_valid_before_utc.timestamp()) for one in load_certificates(inventory.ca)] if shown else []
-    is_ending = not inventory.declared.tls.ca and authority_warning(inventory, datetime.fromtimestamp(observation.at, UTC))
-    if authorities and (is_ending or _is_older(max(authorities), settings.ca, observation.at)):
+    if inventory.declared.tls.ca or (rotations.ca and rotations.ca.phase != "done"):
+        return
+    newest = max(issue_time(one.not_valid_before_utc.timestamp()) for one in load_certificates(inventory.ca))
+    if observation.at >= term.notice or _is_older(newest, settings.ca, observation.at):
         yield "ca"
+
+
+def expiring(observation: Observation) -> dict[str, float]:
+    """The end of each certificate whose time for renewal has come, by node."""
+    shown = {node.name: node.certificate for node in observation.nodes if node.certificate}
+    return {name: one.expires for name, one in shown.items() if observation.at >= renewal_time(one.begins, one.expires)}
 
 
 def _issued(inventory: Inventory) -> Iterator[float]:

@@ -59,7 +59,7 @@ def read_ca_folder(folder: Path, reached_as: Mapping[str, Sequence[str]], now: d
         return CaFolder(authority)
     authority, issued = Authority(_pem(trusted), ""), {}
     for node, names in reached_as.items():
-        name = next((one for one in (node, ALL_NODES) if (folder / f"{one}.crt").exists()), None)
+        name = _issued_name(folder, node)
         if name is None:
             problems.append(
                 f"there is neither {CA_KEY}, with which certificates could be signed, nor one for {node}: {node}.crt and "
@@ -75,6 +75,16 @@ def read_ca_folder(folder: Path, reached_as: Mapping[str, Sequence[str]], now: d
         problems += found or _handshake_problem(issued[node], authority.certificates, addresses[0], f"{name}.crt")
     _refuse(folder, problems)
     return CaFolder(authority, issued)
+
+
+def _issued_name(folder: Path, node: str) -> str | None:
+    return next((one for one in (node, ALL_NODES) if (folder / f"{one}.crt").exists()), None)
+
+
+def issued_expiry(folder: Path, node: str) -> float | None:
+    """When the certificate in the folder that was issued elsewhere for a node expires; None without one."""
+    name = _issued_name(folder, node)
+    return _read_certificates(folder / f"{name}.crt")[0].not_valid_after_utc.timestamp() if name else None
 
 
 def missing_issuer(chain: Sequence[x509.Certificate], trusted: Iterable[x509.Certificate]) -> str | None:

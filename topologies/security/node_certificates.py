@@ -66,7 +66,9 @@ def _own_authorities(stack: str, rotation: Mapping[str, Any] | None, known: Mapp
     # Pulumi passes every number as a float, and releases up to 0.3 could store a generation in that form.
     kept = {generation.removesuffix(".0"): authority for generation, authority in stored.items()}
     if not kept or not is_valid(load(signing["certificates"])):
-        return {str(int(rotation["generation"])) if rotation else FIRST: new_authority(stack)}
+        # Clients may trust a successor already, whose turn was missed.
+        valid = [(generation, Authority(**one)) for generation, one in kept.items() if is_valid(load(one["certificates"]))]
+        return dict(valid[-1:]) or {str(int(rotation["generation"])) if rotation else FIRST: new_authority(stack)}
     in_use = next(int(generation) for generation, one in kept.items() if one["key"] == signing["key"])
     after = next_generations(Generations(frozenset(map(int, kept)), in_use), rotation)
     ordered = sorted(after.valid, key=lambda generation: (generation != after.in_use, generation))

@@ -44,6 +44,10 @@ class Rotation(_Frozen):
             return self.model_copy(update={"phase": "use", "ends": None})
         return Rotation(generation=self.generation, phase="done")
 
+    def ending_by(self, latest: datetime) -> "Rotation":
+        """With a running grace period shortened to that moment."""
+        return self.model_copy(update={"ends": min(self.ends, latest)}) if self.ends else self
+
     @property
     def instruction(self) -> dict[str, Any]:
         """What providers need to know; the rest must not look like a change to them."""
@@ -79,14 +83,16 @@ class Rotations(_Frozen):
         """Whether there is nothing to do until a grace period ends."""
         return self.unfinished and all(one.ends is not None for one in self._all if one.phase != "done")
 
-    def advanced(self, now: datetime) -> "Rotations":
-        """Applications learn a new password when it is in use, and a new authority before its certificates are."""
-        return self.model_copy(
-            update={
-                "passwords": {user: one.advanced(now, grace_in="use") for user, one in self.passwords.items()},
-                "ca": self.ca and self.ca.advanced(now, grace_in="accept"),
-            }
-        )
+    def advanced(self, now: datetime, authority_ends: datetime | None = None) -> "Rotations":
+        """Applications learn a new password when it is in use, and a new authority before its certificates are.
+
+        The grace period of an authority that begins now lasts until `authority_ends` at most.
+        """
+        ca = self.ca and self.ca.advanced(now, grace_in="accept")
+        if ca and ca != self.ca and authority_ends:
+            ca = ca.ending_by(authority_ends)
+        passwords = {user: one.advanced(now, grace_in="use") for user, one in self.passwords.items()}
+        return self.model_copy(update={"passwords": passwords, "ca": ca})
 
     @property
     def for_passwords(self) -> dict[str, Any]:

@@ -357,12 +357,12 @@ class RestoreFromArgs(TypedDict, total=False):
 
 
 class RotationSettingsArgs(TypedDict, total=False):
-    """Nothing is replaced by itself: a schedule has to run `redis-topologies rotate --if-due`."""
+    """A schedule has to run `redis-topologies rotate --if-due`. It renews what expires soon even without these fields."""
 
     passwords: str | None
     """replace passwords that are older, for example `90d`"""
     certificates: str | None
-    """replace the nodes' certificates when they are older; `up` also renews those that expire soon"""
+    """replace the nodes' certificates when they are older"""
     ca: str | None
     """replace a certificate authority that is older and was made by `up`"""
     grace: str

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 SCHEMA_VERSION = 1
 DEFAULT_DATABASES = 16
-"""Default name under which Sentinel serves the primary."""
+"""The number of databases of a server whose parameters do not set it."""
 
 Role = Literal["primary", "replica", "sentinel"]
 Topology = Literal["standalone", "replication", "sentinel", "cluster"]

@@ -22,6 +22,7 @@ SECONDS = 600
 PRIMARY = 'stack="shop", node="node-1-1", shard="1", kind="data"'
 REPLICA = 'stack="shop", node="node-1-2", shard="1", kind="data"'
 SENTINEL = 'stack="shop", node="sentinel-1", shard="0", kind="sentinel"'
+AUTHORITY_NOTICE = 'redis_certificate_authority_notice_seconds{stack="shop"}'
 
 
 def always(value: float) -> str:
@@ -56,6 +57,7 @@ HEALTHY = {
     f"redis_evicted_keys_total{{{PRIMARY}}}": always(2),
     'redis_disk_free_bytes{stack="shop"}': always(20_000 * MIB),
     'redis_backup_problems{stack="shop"}': always(0),
+    AUTHORITY_NOTICE: always(90 * 86400),
     'up{stack="shop", job="backups"}': always(1),
     f"redis_certificate_expires_seconds{{{PRIMARY}}}": always(90 * 86400),
     f"redis_certificate_alarm_seconds{{{PRIMARY}}}": always(80 * 86400),
@@ -180,6 +182,7 @@ CASES: tuple[tuple[str, Mapping[str, str], int, set[str]], ...] = (
     ("cluster", {'redis_backup_problems{stack="shop"}': always(1)}, 100, {"RedisBackupProblem"}),
     ("cluster", {'up{stack="shop", job="backups"}': always(0)}, 100, {"RedisBackupProblem"}),
     ("sentinel", {f"redis_certificate_alarm_seconds{{{PRIMARY}}}": always(30)}, 60, {"RedisCertificateExpires"}),
+    ("sentinel", {AUTHORITY_NOTICE: always(30)}, 60, {"RedisAuthorityEnds"}),
     ("cluster", UNCOUNTED | FULL, 120, {"RedisWritesRefused", "RedisMemoryAlmostFull"}),
     ("cluster", UNCOUNTED | NO_WRITE, 120, {"RedisWritesRefused"}),
     ("cluster", UNCOUNTED, 120, set()),  # redirections

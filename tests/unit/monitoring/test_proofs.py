@@ -24,13 +24,14 @@ PROOFS = {
     "test_a_primary_that_loads_for_long_is_reported": "PrimaryLoading",
     "test_an_expired_certificate_hides_no_alert": "CertificateExpired",
     "test_a_certificate_that_expires_soon_is_reported": "CertificateExpires",
+    "test_a_person_hears_of_a_new_authority_months_before_and_can_finish_early": "AuthorityEnds",
     "test_a_standby_that_hears_nothing_from_its_source_is_reported": "StandbyLag",
 }
 
 
 def release_tests() -> Iterator[tuple[str, str]]:
     """The name of each test that is marked `release`, and the text of its file."""
-    for file in FOLDER.glob("test_*.py"):
+    for file in (*FOLDER.glob("test_*.py"), FOLDER.with_name("packaging") / "test_years.py"):
         text = file.read_text()
         body = ast.parse(text).body
         of_module = [code for code in map(ast.unparse, body) if code.startswith("pytestmark")]

@@ -48,13 +48,13 @@ def test_without_a_rotation_there_is_nothing_to_say() -> None:
 
 
 @pytest.mark.parametrize(
-    ("folder", "how"), [(None, "`redis-topologies rotate --stack shop ca`"), ("/pki", "docs/guide/tls.md#change-the-a")]
+    ("folder", "how"), [(None, "`redis-topologies rotate --stack shop --if-due`"), ("/pki", "docs/guide/tls.md#change-the-a")]
 )
 def test_an_authority_that_expires_soon_has_to_be_replaced_because_up_cannot_renew_certificates_beyond_it(
     folder: str | None, how: str
 ) -> None:
     stack = inventory(folder=folder).model_copy(update={"ca": new_authority("shop", NOW).certificates})
-    assert authority_warning(stack, NOW + AUTHORITY_LIFE - timedelta(days=31)) is None
-    warning = authority_warning(stack, NOW + AUTHORITY_LIFE - timedelta(days=29)) or ""
+    assert authority_warning(stack, NOW + AUTHORITY_LIFE - timedelta(days=211)) is None
+    warning = authority_warning(stack, NOW + AUTHORITY_LIFE - timedelta(days=209)) or ""
     assert "the certificate authority expires on 2036-12-15" in warning and how in warning
     assert authority_warning(inventory_of("standalone"), NOW) is None

@@ -1,6 +1,7 @@
 """A rotation that is interrupted anywhere continues, and makes no third password."""
 
 from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from tests.unit.observations import inventory_of
 from topologies.errors import Busy, CheckFailed, UsageError
 from topologies.rotation import rotate_secrets
-from topologies.security.certificate_authority import new_authority
+from topologies.security.certificate_authority import AUTHORITY_LIFE, new_authority
 from topologies.security.password_generations import credentials, is_current
 from topologies.security.rotation_phases import Rotation, Rotations, parse
 from topologies.stack.inventory import Access, Credentials, Inventory
@@ -199,3 +200,35 @@ def test_certificates_that_the_toolkit_has_not_issued_are_refused_with_the_way_t
         begin(Rotations(), inventory_of("standalone"))
     with pytest.raises(UsageError, match="/nowhere"):
         begin(Rotations(), encrypted(ca="/nowhere"))
+
+
+@pytest.fixture
+def ending(fake, request):
+    """A stack whose authority has this many days left, and the rotations that `--if-due` has begun for it."""
+    issued = datetime.now(UTC) - AUTHORITY_LIFE + timedelta(days=getattr(request, "param", 200))
+    fake.inventory = fake.inventory.model_copy(update={"tls": True, "ca": new_authority("shop", issued).certificates})
+    return rotate_secrets.rotate(fake, rotate_secrets.new_authority(AUTHORITY_LIFE.total_seconds()), print, wait=False)
+
+
+@pytest.mark.parametrize(("ending", "days"), [(200, 170), (21, 14)], indirect=["ending"])
+def test_a_new_authority_signs_before_the_old_one_ends(ending, days):
+    assert abs(ending.ends - datetime.now(UTC) - timedelta(days=days)) < timedelta(hours=1)
+
+
+def test_passwords_do_not_wait_for_an_authority_and_continue_after_every_kill(fake, ending):
+    def new_password():
+        return rotate_secrets.rotate(fake, rotate_secrets.new_passwords(["app"], 0), print, waits_for_authority=False)
+
+    begun = fake.calls
+    assert new_password().ca == ending.ca
+    for step in range(1, fake.calls - begun + 1):
+        fake.dies_at = fake.calls + step
+        with pytest.raises(Killed):
+            new_password()
+        rotate_secrets.rotate(fake, rotate_secrets.all_of(()), print, wait=False)
+        assert len(fake.outputs["valid"]["app"]) == 1
+
+
+def test_only_a_grace_period_that_is_given_shortens_that_of_an_authority(fake, ending):
+    assert rotate_secrets.new_authority(3600)(ending, fake.inventory) == ending
+    assert rotate_secrets.rotate(fake, rotate_secrets.new_authority(0, shortens=True), print).ca.phase == "done"

@@ -74,6 +74,14 @@ def test_an_authority_that_nobody_accepts_is_replaced_at_once(tmp_path: Path, da
         handshake(tmp_path, state["nodes"][node], own["ca"], name)
 
 
+def test_an_authority_that_has_expired_gives_way_to_the_successor_that_clients_trust(tmp_path: Path) -> None:
+    before, successor = as_of(datetime.now(UTC) - timedelta(days=3651)), new_authority("shop")
+    before["authorities"]["2"] = {"certificates": successor.certificates, "key": successor.key}
+    before["ca"] += successor.certificates
+    state = renewed(with_rotation(ca=Rotation(generation=2, phase="use")), before)
+    handshake(tmp_path, state["nodes"]["node-1"], before["ca"], "10.213.7.10")
+
+
 def test_a_company_s_authority_that_has_expired_can_be_replaced_at_once(tmp_path: Path) -> None:
     old, new = issued("Old", days=(-20, -10)), issued("New")
     server = issued("redis", old, ("10.213.7.10", "10.213.7.58"), days=(-20, -10))

@@ -66,8 +66,10 @@ class Rotate(Fault):
         return origin_of(self._before)
 
     def prepare(self) -> None:
-        if self._stack.rotations().unfinished:
-            raise FaultFailed("another rotation is not finished", Remedy.ROTATE(self._stack, "--if-due", then="this drill again"))
+        if (rotations := self._stack.rotations()).unfinished:
+            wait = f"wait until {rotations.ends:%Y-%m-%d %H:%M} UTC" if rotations.ends else ""
+            finish = Remedy.ROTATE(self._stack, "--if-due", first=wait, then="this drill again")
+            raise FaultFailed("another rotation is not finished", finish)
         self._copies, self._primaries = self._full_copies(), self._current_primaries()
 
     def inject(self) -> str:

@@ -4,12 +4,14 @@ import math
 from collections.abc import Iterator
 from ipaddress import AddressValueError, IPv4Address
 
+from topologies.spec.durations import seconds_of
 from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.tls import handshake_seconds
 from topologies.spec.ports_and_subnets import MAX_SHIFTED_MEMBERS, TLS_PORT_DISTANCE
 from topologies.spec.problems import HIDDEN, SpecFinding, refuse, warn
 
 ADDRESS = "network.address"
+SHORTEST_NOTICE_SECONDS = 86400
 
 
 def encryption(spec: Spec) -> Iterator[SpecFinding]:
@@ -38,6 +40,9 @@ def rotation(spec: Spec) -> Iterator[SpecFinding]:
     for name, interval in (("rotation.certificates", declared.certificates), ("rotation.ca", declared.ca)):
         if interval and not spec.tls.is_on:
             yield warn(name, interval, "but has no effect without TLS", "set tls.mode, or remove it", "tls.mode")
+    if declared.ca and spec.tls.is_on and not spec.tls.ca and seconds_of(declared.grace) < SHORTEST_NOTICE_SECONDS:
+        reason = "so a schedule replaces the authority, and locks out every application that does not have the new one that soon"
+        yield warn("rotation.grace", declared.grace, reason, "use 30d, unless applications follow by themselves", "rotation.ca")
     if declared.ca and spec.tls.ca:
         reason = "but tls.ca names an authority of your own, which only you can replace"
         yield refuse("rotation.ca", declared.ca, reason, "remove it", "tls.ca")

@@ -6,13 +6,11 @@ from topologies.spec.durations import Duration
 
 
 class RotationSettings(BaseModel):
-    """Nothing is replaced by itself: a schedule has to run `redis-topologies rotate --if-due`."""
+    """A schedule has to run `redis-topologies rotate --if-due`. It renews what expires soon even without these fields."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=True)
 
     passwords: Duration | None = Field(None, description="replace passwords that are older, for example `90d`")
-    certificates: Duration | None = Field(
-        None, description="replace the nodes' certificates when they are older; `up` also renews those that expire soon"
-    )
+    certificates: Duration | None = Field(None, description="replace the nodes' certificates when they are older")
     ca: Duration | None = Field(None, description="replace a certificate authority that is older and was made by `up`")
     grace: Duration = Field("1h", description="how long old passwords and authorities stay valid beside the new ones")

@@ -1,0 +1,82 @@
+"""Lets time pass for an installed toolkit, runs the production page's cron line, and connects as an application of that day."""
+
+import dataclasses
+import json
+import re
+import subprocess
+import time
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from tests.live.harness import ROOT
+from tests.live.new_user import give_to_user
+
+PAGE = ROOT / "docs" / "production.md"
+DAY = 86400
+
+ISSUED_EARLIER = """
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from topologies.security import certificate_authority as module
+
+module.new_authority = partial(module.new_authority, now=datetime.now(UTC) - timedelta(days={authority_days}))
+module.issue = partial(module.issue, now=datetime.now(UTC) - timedelta(days={node_days}))
+"""
+"""For the first `up`: the stack begins with old certificates, and everything after it runs on the real clock."""
+
+LATER = """
+import time
+from datetime import timedelta
+import time_machine
+from topologies.security import certificate_authority
+
+certificate_authority.CLOCK_SKEW = timedelta(days=12 * 365)
+time_machine.travel(time.time() + {days} * 86400).start()
+"""
+"""Moves the clock of the toolkit's processes. Containers keep the real one, so certificates begin early enough for both."""
+
+
+def with_startup_code(user, code):
+    """The same user, whose Python runs `code` first."""
+    folder = Path(user.env["HOME"], "startup")
+    folder.mkdir(exist_ok=True)
+    (folder / "sitecustomize.py").write_text(code)
+    give_to_user(folder)
+    return dataclasses.replace(user, env={**user.env, "PYTHONPATH": str(folder), "PYTHONDONTWRITEBYTECODE": "1"})
+
+
+def run_cron(user, stack):
+    """Run the page's line with cron's PATH, outside the spec's folder. Returns its exit code, and what cron would mail."""
+    (block,) = re.findall(r"^```crontab\n(.*?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)
+    command = block.split(maxsplit=5)[5].replace("shop", stack).replace("/.local/bin/", "/bin/")
+    cron = dataclasses.replace(user, folder=Path(user.env["HOME"]), env={**user.env, "PATH": "/usr/bin:/bin"})
+    done = cron.attempt("sh", "-c", command)
+    return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+@dataclasses.dataclass
+class Application:
+    """It keeps the connection that it was given."""
+
+    connection: dict
+    ca_file: Path
+
+    @classmethod
+    def of(cls, user, stack, ca_file):
+        connection = json.loads(user.run("redis-topologies", "connection", "--stack", stack, "--json"))
+        ca_file.write_text(connection["ca"])
+        return cls(connection, ca_file)
+
+    def ask(self, command, days=0, address=None):
+        """The reply on a new connection, or OpenSSL's complaint. Certificates are checked as in so many days."""
+        url = urlsplit(self.connection["host"]["url"])
+        host, port = address or (url.hostname, url.port)
+        checks = ["-CAfile", self.ca_file, "-no-CApath", "-no-CAstore", "-verify_return_error"]
+        checks += ["-attime", str(int(time.time() + days * DAY))]
+        checks += ["-verify_ip", host] if host[0].isdigit() else ["-verify_hostname", host]
+        done = subprocess.run(
+            ["openssl", "s_client", "-quiet", "-connect", f"{host}:{port}", *checks],
+            input=f"AUTH app {self.connection['password']}\r\n{command}\r\nQUIT\r\n",
+            capture_output=True, text=True, timeout=30, check=False,
+        )  # fmt: skip
+        return done.stdout.splitlines()[1] if done.stdout else done.stderr

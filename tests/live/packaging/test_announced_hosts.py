@@ -1,0 +1,88 @@
+"""A cluster that `init` wrote serves clients that have only its URL, while hosts are replaced. The tests run in order."""
+
+import dataclasses
+import json
+import re
+import subprocess
+
+import pytest
+import yaml
+from redis import RedisCluster, RedisError
+from redis.exceptions import RedisClusterException
+
+from tests.live.docker_hosts import HOSTS
+from tests.live.harness import build_image, fresh_name
+from tests.live.new_user import WITHOUT_TIME_LIMITS, give_to_user, new_user, wheel_of
+from tests.live.programs import remove_components
+from tests.waiting import wait_until
+
+COMMAND = "redis-topologies"
+ADDED = {"tls": "required", "hosts": HOSTS, "engine": {"version": "8.0"}, "healing": {"spread": False}}
+SECONDS = 60
+
+
+@pytest.fixture(scope="module")
+def user(machines, installation):
+    build_image("redis-8.0")
+    user, stack = new_user(installation, wheel_of(installation)), fresh_name("shop")
+    certificates = user.folder / "certs"
+    subprocess.run(["cp", "-r", machines.environment["DOCKER_CERT_PATH"], certificates], check=True)
+    hosts = {**machines.environment, "DOCKER_CERT_PATH": str(certificates), "REQUESTS_CA_BUNDLE": str(certificates / "ca.pem")}
+    user = dataclasses.replace(user, stack=stack, env={**user.env, **hosts})
+    give_to_user(user.folder)
+    user.run(COMMAND, "init", stack, "--topology", "cluster")
+    with (user.folder / f"{stack}.yaml").open("a") as spec:
+        spec.write(yaml.safe_dump(ADDED) + WITHOUT_TIME_LIMITS)
+    try:
+        user.run(COMMAND, "hosts", "join", "--stack", stack)
+        user.run(COMMAND, "up", f"{stack}.yaml")
+        yield user
+    finally:
+        remove_components(stack)  # the end of the hosts removes the rest
+
+
+def nodes_on(machines, host):
+    return re.findall(r"node-\d-\d", " ".join(machines.names(host, "container")))
+
+
+def client_of(user):
+    """How to open a client with today's URL."""
+    url, ca = user.run(COMMAND, "connection", "--url").strip(), json.loads(user.run(COMMAND, "connection", "--json"))["ca"]
+    return lambda: RedisCluster.from_url(url, ssl_ca_data=ca, ssl_check_hostname=True, socket_timeout=2, socket_connect_timeout=1)
+
+
+def count_on_every_shard(client):
+    def missing():
+        try:
+            return "" if all(client.incr(key) for key in "abc") else "no count"
+        except (RedisError, RedisClusterException) as error:
+            return repr(error)
+
+    wait_until("writes to every shard", missing, SECONDS)
+
+
+@pytest.mark.full
+def test_the_commands_work_with_announced_hosts(user):
+    count_on_every_shard(client_of(user)())
+    for words in ("verify", "drift", "drill run crash-primary", "backup create", "restore --accept-loss", "hosts spread"):
+        user.run(COMMAND, *words.split())
+    for shards in (4, 3):
+        assert "warning: " not in user.run(COMMAND, "up", "--set", f"shards={shards}", "--yes")
+        count_on_every_shard(client_of(user)())
+
+
+@pytest.mark.release
+def test_the_url_is_enough_after_a_lost_host_is_replaced(user, machines):
+    lost = next(host for host in reversed(HOSTS) if "node-1-1" not in nodes_on(machines, host))
+    connect, moving = client_of(user), nodes_on(machines, lost)
+    with connect() as running:
+        count_on_every_shard(running)
+        machines.tell("lose", str(list(HOSTS).index(lost) + 1))
+        count_on_every_shard(running)
+        told = user.run(COMMAND, "hosts", "forget", lost)
+        assert all(f"{name} at " in told.partition("new addresses")[2] for name in moving), told
+        user.run(COMMAND, "switchover", "--shard", moving[0].split("-")[1], "--to", moving[0])
+        count_on_every_shard(running)
+    with connect() as started:
+        count_on_every_shard(started)
+        assert {node.host for node in started.get_nodes()} == {host["address"] for name, host in HOSTS.items() if name != lost}
