@@ -51,6 +51,7 @@ def connection_parameters(access: Access, node: NodeEntry) -> dict[str, str]:
     return {
         **login,
         "cluster-announce-ip": node.address,
+        **({"cluster-announce-hostname": node.host} if access.inventory.announces_hosts else {}),
         "cluster-announce-port": str(node.plain_port if node.tls_port else node.port),
         "cluster-announce-bus-port": str(node.bus_port),
         **({"cluster-announce-tls-port": str(node.tls_port)} if node.tls_port else {}),

@@ -92,6 +92,11 @@ def test_every_node_is_in_the_address_map(shop):
     assert set(connection["host"]["address_remap"]) == {f"{host}:{port}" for host, port in connection["inside"]["startup_nodes"]}
 
 
+@pytest.mark.full
+def test_an_update_that_changes_the_map_says_so(shop):
+    assert "address_remap has changed for node-4-1, node-4-2" in shop[0].run(COMMAND, "up", "--set", "shards=4")
+
+
 def test_an_application_starts_with_the_printed_url_while_the_first_node_is_down(shop):
     user, engine = shop
     before = user.run(COMMAND, "connection", "--url")

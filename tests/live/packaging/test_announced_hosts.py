@@ -66,7 +66,7 @@ def test_the_commands_work_with_announced_hosts(user):
     count_on_every_shard(client_of(user)())
     for words in ("verify", "drift", "drill run crash-primary", "backup create", "restore --accept-loss", "hosts spread"):
         user.run(COMMAND, *words.split())
-    for shards in (4, 3):
+    for shards in (5, 3):
         assert "warning: " not in user.run(COMMAND, "up", "--set", f"shards={shards}", "--yes")
         count_on_every_shard(client_of(user)())
 

@@ -74,7 +74,7 @@ def test_a_password_of_an_earlier_release_has_no_known_age_and_is_due():
         ((351,), None, CheckFailed, "node-1 were not renewed.*2027-12-01.*redis-topologies up"),
         ((351, (0, 365), OWN_AUTHORITY), Path("/pki"), CheckFailed, "put renewed ones into /pki"),
         ((3636, (3600, 3900), OWN_AUTHORITY), None, CheckFailed, "only you can replace it"),
-        ((1, None), None, Unreachable, "age of its certificates is unknown"),
+        ((1, None), None, Unreachable, "age of the certificates is unknown"),
     ],
 )
 def test_a_certificate_that_was_not_renewed_in_time_fails_with_the_reason(stack, folder, error, words):
