@@ -5,10 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from topologies.benchmark.load_agent import encode, is_whole
+from topologies.benchmark.load_agent import is_whole
 from topologies.benchmark.result import LoadSettings, Result, Round, compare, read_result
 from topologies.errors import InvalidInput
 from topologies.histogram import added, bucket_of, percentile
+from topologies.servers.resp import packed
 
 LOAD = LoadSettings(connections=24, rate=0, read_share=0.8, value_bytes=100, keys=1000, processes=1, seconds=3)
 
@@ -56,7 +57,7 @@ def test_percentiles_of_several_processes() -> None:
 
 
 def test_replies() -> None:
-    assert encode(b"GET", b"a") == b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n"
+    assert packed(b"GET", b"a") == b"*2\r\n$3\r\nGET\r\n$1\r\na\r\n"
     whole = [b"+OK\r\n", b"$-1\r\n", b"$4\r\na\r\nb\r\n", b"-MOVED 1 a:1\r\n", b"$0\r\n\r\n"]
     assert all(is_whole(reply) for reply in whole)
     assert not any(is_whole(reply) for reply in (b"", b"$4\r\n", b"$4\r\na\r\n", b"+OK"))

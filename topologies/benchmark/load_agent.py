@@ -23,6 +23,7 @@ from typing import Any
 from topologies.drills.load.client_agent import answer, serve
 from topologies.histogram import bucket_of
 from topologies.servers.connect import open_socket
+from topologies.servers.resp import packed
 from topologies.servers.timeouts import Timeouts
 
 EXPIRY_SECONDS = "3600"
@@ -31,11 +32,6 @@ LONGEST_WAIT = 0.05
 TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=30.0)
 PREPARED = 4096
 """Number of requests that each connection prepares before the load begins."""
-
-
-def encode(*words: bytes) -> bytes:
-    """Encode a request in RESP."""
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
 
 
 def is_whole(reply: bytes) -> bool:
@@ -53,7 +49,7 @@ class _Connection:
 
     def __init__(self, settings: Mapping[str, Any], address: Sequence[Any], requests: Sequence[tuple[bool, bytes]]) -> None:
         self.socket = open_socket((address[0], address[1]), TIMEOUTS, settings["ca"])
-        self.socket.sendall(encode(b"AUTH", settings["username"].encode(), settings["password"].encode()))
+        self.socket.sendall(packed(b"AUTH", settings["username"].encode(), settings["password"].encode()))
         if not self.socket.recv(REPLY_BYTES).startswith(b"+OK"):
             raise SystemExit(f"{address[0]}:{address[1]} refuses user {settings['username']}")
         self._requests = requests
@@ -89,10 +85,10 @@ class LoadAgent:
         value = b"x" * settings["value_bytes"]
         chance = random.Random(settings["seed"])  # noqa: S311 - the same load every time
         self._writes = {
-            node: [encode(b"SET", key.encode(), value, b"EX", EXPIRY_SECONDS.encode()) for key in keys]
+            node: [packed(b"SET", key.encode(), value, b"EX", EXPIRY_SECONDS.encode()) for key in keys]
             for node, keys in settings["keys"].items()
         }
-        reads = {node: [encode(b"GET", key.encode()) for key in keys] for node, keys in settings["keys"].items()}
+        reads = {node: [packed(b"GET", key.encode()) for key in keys] for node, keys in settings["keys"].items()}
         self._connections = []
         nodes = sorted(settings["keys"])
         for number in range(settings["connections"]):
@@ -108,7 +104,7 @@ class LoadAgent:
     def tidy(self) -> dict[str, Any]:
         """Remove every key."""
         keys = self._settings["keys"]
-        return self._send_all({node: [encode(b"UNLINK", name.encode()) for name in names] for node, names in keys.items()})
+        return self._send_all({node: [packed(b"UNLINK", name.encode()) for name in names] for node, names in keys.items()})
 
     def _send_all(self, requests: Mapping[str, Sequence[bytes]]) -> dict[str, Any]:
         """Send requests one by one. The first connections lead to one node each, in sorted order."""

@@ -19,13 +19,13 @@ from topologies.data.file_formats import (
     RDB_MAGIC,
     Damaged,
     Truncated,
-    encode_command,
     parse_number,
     read_exactly,
     read_line,
     read_word,
     skip_words,
 )
+from topologies.servers.resp import packed
 
 PREAMBLE_END = re.compile(rb"\xff.{8}(?=\*\d+\r\n\$|#TS:)", re.DOTALL)
 """The last byte of an RDB and its checksum, before a command or an annotation."""
@@ -81,7 +81,7 @@ def rewrite(open_file: Opener, corrections: Collection[Correction]) -> Iterator[
                     yield from read_exactly(copied, begin - copied.tell())
                     if by_name[name] not in loaded:
                         loaded.add(by_name[name])
-                        yield encode_command(b"SCRIPT", b"LOAD", by_name[name].script)
+                        yield packed(b"SCRIPT", b"LOAD", by_name[name].script)
                     yield by_name[name].replacements[name](words)
                     copied.seek(end)
         yield from iter(partial(copied.read, CHUNK_BYTES), b"")

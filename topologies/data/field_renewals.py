@@ -7,7 +7,7 @@ reaches such a field, so the replacements use it first.
 
 import hashlib
 
-from topologies.data.file_formats import encode_command
+from topologies.servers.resp import packed
 
 RENEWALS = (b"HPEXPIREAT", b"HPERSIST", b"HSETEX")
 """A server writes every change of a field's expiry as one of these."""
@@ -23,18 +23,18 @@ INCREMENT_SHA = hashlib.sha1(INCREMENT, usedforsecurity=False).hexdigest().encod
 
 
 def _persist(words: list[bytes]) -> bytes:
-    return encode_command(b"HPEXPIREAT", *words[1:2], FAR_FUTURE_MS, *words[2:]) + encode_command(*words)
+    return packed(b"HPEXPIREAT", *words[1:2], FAR_FUTURE_MS, *words[2:]) + packed(*words)
 
 
 def _increment(words: list[bytes]) -> bytes:
-    return encode_command(b"EVALSHA", INCREMENT_SHA, b"1", *words[1:])
+    return packed(b"EVALSHA", INCREMENT_SHA, b"1", *words[1:])
 
 
 def _set_without_condition(words: list[bytes]) -> bytes:
     """The condition held, or the server would not have written the command."""
     fields = next((index for index in range(2, len(words)) if words[index].upper() == b"FIELDS"), len(words))
     options = [word for word in words[2:fields] if word.upper() not in (b"FXX", b"FNX")]
-    return encode_command(*words[:2], *options, *words[fields:])
+    return packed(*words[:2], *options, *words[fields:])
 
 
 REPLACEMENTS = {b"HPERSIST": _persist, b"HINCRBY": _increment, b"HSETEX": _set_without_condition}

@@ -91,10 +91,6 @@ def read_exactly(file: BinaryIO, size: int) -> Iterator[bytes]:
         yield data
 
 
-def encode_command(*words: bytes) -> bytes:
-    return b"*%d\r\n%b" % (len(words), b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words))
-
-
 def _word_bytes(file: BinaryIO) -> int:
     """The size of the next word with its line end."""
     head = read_line(file)

@@ -7,7 +7,7 @@ node of a cluster can run those.
 import hashlib
 from collections.abc import Iterable
 
-from topologies.data.file_formats import encode_command
+from topologies.servers.resp import packed
 
 DELETIONS = (b"TRIMSLOTS", b"FLUSHSLOT")
 DELETE_SLOTS = b"""
@@ -55,14 +55,14 @@ def delete_command(ranges: Iterable[tuple[int, int]]) -> tuple[str | bytes | int
 def _trim_slots(words: list[bytes]) -> bytes:
     """TRIMSLOTS RANGES count first last …; another form stays, for the server to refuse."""
     if [word.upper() for word in words[1:2]] != [b"RANGES"]:
-        return encode_command(*words)
-    return encode_command(b"EVALSHA", DELETE_SLOTS_SHA, b"0", *words[3:])
+        return packed(*words)
+    return packed(b"EVALSHA", DELETE_SLOTS_SHA, b"0", *words[3:])
 
 
 def _flush_slot(words: list[bytes]) -> bytes:
     if len(words) < 3 or words[1].upper() != b"FLUSHSLOT":
-        return encode_command(*words)
-    return encode_command(b"EVALSHA", DELETE_SLOTS_SHA, b"0", words[2], words[2])
+        return packed(*words)
+    return packed(b"EVALSHA", DELETE_SLOTS_SHA, b"0", words[2], words[2])
 
 
 REPLACEMENTS = {b"TRIMSLOTS": _trim_slots, b"CLUSTER": _flush_slot}

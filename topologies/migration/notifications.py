@@ -14,8 +14,9 @@ from topologies.migration.source import Source
 from topologies.migration.source_server import TIMEOUTS, Login, SourceConnection, SourceServer, binary_client
 from topologies.servers.connect import take_connection
 from topologies.servers.node_connections import Refused
-from topologies.servers.replication_stream import CHUNK_BYTES, packed
+from topologies.servers.replication_stream import CHUNK_BYTES
 from topologies.servers.replies import pairs
+from topologies.servers.resp import packed
 
 CHANNELS = "__keyspace@*__:*"
 PARAMETER = "notify-keyspace-events"

@@ -35,8 +35,9 @@ from topologies.migration.stream_commands import (
 )
 from topologies.migration.target import Target
 from topologies.servers.node_connections import Refused
-from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap, packed
+from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap
 from topologies.servers.replies import info_fields, keys_by_database
+from topologies.servers.resp import packed
 from topologies.spec.engine_versions import version_key
 from topologies.stack.inventory import database_limit
 from topologies.waiting import Wait

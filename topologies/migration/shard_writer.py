@@ -17,7 +17,7 @@ from topologies.migration.stream_commands import Key
 from topologies.migration.target import Target
 from topologies.servers.connect import new_connection
 from topologies.servers.node_connections import Refused
-from topologies.servers.replication_stream import packed
+from topologies.servers.resp import packed
 from topologies.stack.inventory import Access
 
 CHECKPOINT_PREFIX = "redis-topologies:migration"

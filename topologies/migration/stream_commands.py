@@ -16,7 +16,8 @@ from redis.crc import key_slot
 
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed
-from topologies.servers.replication_stream import Command, packed
+from topologies.servers.replication_stream import Command
+from topologies.servers.resp import packed
 
 Key = tuple[int, bytes]
 """A database and the name of a key there."""

@@ -7,8 +7,8 @@ from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import CHECKPOINT_PREFIX, ShardWriter
 from topologies.migration.source_facts import count_expiring_hashes, count_in_keyspace
 from topologies.servers.node_connections import Refused
-from topologies.servers.replication_stream import packed
 from topologies.servers.replies import databases_with_keys, info_fields
+from topologies.servers.resp import packed
 
 SCAN_COUNT = 5000
 MISSING = b"""

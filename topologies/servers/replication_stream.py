@@ -8,6 +8,7 @@ import hiredis
 
 from topologies.errors import Unreachable
 from topologies.servers.connect import open_socket
+from topologies.servers.resp import packed
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS
 
 CHUNK_BYTES = 1 << 16
@@ -16,12 +17,6 @@ ACKNOWLEDGE_SECONDS = 1.0
 """How often a replica says that it is alive; a server gives up on one that is silent for a minute."""
 
 Command = list[bytes]
-
-
-def packed(*words: str | bytes | int) -> bytes:
-    """A command as it is on the wire."""
-    wire: bytes = hiredis.pack_command(words)  # type: ignore[arg-type]  # its type hints allow a single word
-    return wire
 
 
 class StreamGap(Unreachable):

@@ -20,10 +20,10 @@ from tests.live.contents import value_of
 from tests.live.harness import fresh_name
 from tests.live.mixed_writes import one_write
 from tests.live.odd_writes import across_slots, consumer_groups, functions, large_commands, names, restore, script, transaction
-from topologies.data.file_formats import encode_command
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import scratch_server
 from topologies.errors import InvalidInput
+from topologies.servers.resp import packed
 
 pytestmark = pytest.mark.live
 
@@ -34,7 +34,7 @@ IMAGES = [
     pytest.param("redis-topologies/node:valkey-9.1", marks=pytest.mark.full),
 ]
 RDB = b"REDIS0009\xfe\x00\x00\x03key\x05value\xff" + bytes(8)
-SET = encode_command(b"SET", b"other", b"value")
+SET = packed(b"SET", b"other", b"value")
 
 
 def held(client):
@@ -107,7 +107,7 @@ def test_a_late_load_holds_what_the_server_held(form, source, image, tmp_path):
         (SET, {b"other"}),
         (RDB + SET, {b"key", b"other"}),
         (RDB + b"0123abcd" * 5, {b"key"}),
-        (encode_command(b"CLUSTER", b"SETSLOT", b"1", b"STABLE") + SET, {b"other"}),
+        (packed(b"CLUSTER", b"SETSLOT", b"1", b"STABLE") + SET, {b"other"}),
     ],
     ids=["commands", "preamble", "output of redis-cli", "cluster command"],
 )
@@ -120,14 +120,14 @@ def test_files_of_other_servers_and_tools_are_loaded(data, keys, image, tmp_path
     ("data", "reason"),
     [
         pytest.param(RDB + SET[:-3], "Unexpected end of file.*redis-check-aof --fix", id="cut in a command"),
-        pytest.param(SET + encode_command(b"MULTI") + SET, "Unexpected end of file", id="cut in a transaction"),
+        pytest.param(SET + packed(b"MULTI") + SET, "Unexpected end of file", id="cut in a transaction"),
         pytest.param(RDB[:-12], "cannot be loaded: (Short read|Unexpected EOF|Internal error)", id="cut in the RDB"),
         pytest.param(SET + b"garbage\r\n" + SET, "Bad file format", id="damaged"),
         pytest.param(RDB + RDB, "Bad file format", id="two RDB files in one"),
         pytest.param(b"REDIS0099" + RDB[9:], "format version 99.*at least as new", id="newer RDB"),
-        pytest.param(SET + encode_command(b"JSON.SET", b"a", b"$", b"1"), "nknown command 'JSON.SET'.*modules", id="module"),
-        pytest.param(SET + encode_command(b"RESTORE", b"a", b"0", b"unknown payload"), "RESTORE in it fails", id="fails"),
-        pytest.param(encode_command(b"SELECT", b"20") + SET, "more databases than the 16", id="database"),
+        pytest.param(SET + packed(b"JSON.SET", b"a", b"$", b"1"), "nknown command 'JSON.SET'.*modules", id="module"),
+        pytest.param(SET + packed(b"RESTORE", b"a", b"0", b"unknown payload"), "RESTORE in it fails", id="fails"),
+        pytest.param(packed(b"SELECT", b"20") + SET, "more databases than the 16", id="database"),
     ],
 )
 def test_what_cannot_be_loaded_completely_is_refused(data, reason, image, tmp_path):

@@ -10,10 +10,10 @@ from tests.live.harness import module_stack
 from tests.live.sandboxes import running_stack
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.data.copy import target_readiness
-from topologies.data.file_formats import encode_command
 from topologies.data.scratch_content import snapshot_file
 from topologies.errors import CheckFailed
 from topologies.servers.application_client import application_client
+from topologies.servers.resp import packed
 
 pytestmark = pytest.mark.live
 
@@ -22,7 +22,7 @@ SPEC = {"topology": "standalone", "engine": {"name": "redis", "version": "7.0"},
 
 
 def commands(*lines):
-    return b"".join(encode_command(*line.encode().split()) for line in lines)
+    return b"".join(packed(*line.encode().split()) for line in lines)
 
 
 stack = module_stack(running_stack, "refusals", SPEC)

@@ -6,15 +6,11 @@ import pytest
 
 from topologies.data.append_only_rewrite import CORRECTIONS, needed_corrections, rewrite, rewrite_in_place
 from topologies.data.field_renewals import FAR_FUTURE_MS, INCREMENT
-from topologies.data.file_formats import encode_command
 from topologies.data.slot_deletions import DELETE_SLOTS, DELETE_SLOTS_SHA
+from topologies.servers.resp import packed
 
-PERSIST = encode_command(b"hpersist", b"h", b"FIELDS", b"1", b"f")
-REWRITTEN = (
-    encode_command(b"SCRIPT", b"LOAD", INCREMENT)
-    + encode_command(b"HPEXPIREAT", b"h", FAR_FUTURE_MS, b"FIELDS", b"1", b"f")
-    + PERSIST
-)
+PERSIST = packed(b"hpersist", b"h", b"FIELDS", b"1", b"f")
+REWRITTEN = packed(b"SCRIPT", b"LOAD", INCREMENT) + packed(b"HPEXPIREAT", b"h", FAR_FUTURE_MS, b"FIELDS", b"1", b"f") + PERSIST
 LOOKALIKE = b"\xff" + bytes(8) + PERSIST
 RDB = b"REDIS0012\x00\x01k" + bytes([len(LOOKALIKE)]) + LOOKALIKE + b"\xff" + bytes(8)
 
@@ -23,7 +19,7 @@ def rewritten(data):
     return b"".join(rewrite(lambda: io.BytesIO(data), CORRECTIONS))
 
 
-@pytest.mark.parametrize("before", [b"", b"#TS:5\r\n", encode_command(b"SET", b"k", PERSIST), RDB])
+@pytest.mark.parametrize("before", [b"", b"#TS:5\r\n", packed(b"SET", b"k", PERSIST), RDB])
 def test_a_value_that_looks_like_a_command_stays(before):
     assert rewritten(before) == before
     assert rewritten(before + PERSIST + b"#TS:6\r\n") == before + REWRITTEN + b"#TS:6\r\n"
@@ -36,8 +32,8 @@ def test_damage_is_left_for_the_server_to_refuse(rest):
 
 def test_only_the_condition_of_hsetex_goes():
     fields = (b"FIELDS", b"1", b"FXX", b"FNX")
-    assert rewritten(encode_command(b"HSETEX", b"FXX", b"fxx", b"PXAT", b"5", *fields)).endswith(
-        encode_command(b"HSETEX", b"FXX", b"PXAT", b"5", *fields)
+    assert rewritten(packed(b"HSETEX", b"FXX", b"fxx", b"PXAT", b"5", *fields)).endswith(
+        packed(b"HSETEX", b"FXX", b"PXAT", b"5", *fields)
     )
 
 
@@ -47,7 +43,7 @@ def test_a_renewal_is_found_across_chunks():
 
 def test_a_counter_is_rewritten_only_when_a_file_renews_fields(tmp_path):
     first, second = tmp_path / "1", tmp_path / "2"
-    first.write_bytes(increment := encode_command(b"HINCRBY", b"h", b"f", b"1"))
+    first.write_bytes(increment := packed(b"HINCRBY", b"h", b"f", b"1"))
     second.write_bytes(PERSIST)
     rewrite_in_place([first])
     assert first.read_bytes() == increment
@@ -59,10 +55,8 @@ def test_a_counter_is_rewritten_only_when_a_file_renews_fields(tmp_path):
     ("command", "bounds"), [(b"TRIMSLOTS RANGES 2 0 4000 7 7", b"0 4000 7 7"), (b"cluster flushslot 12 ASYNC", b"12 12")]
 )
 def test_a_deletion_of_slots_becomes_a_script(tmp_path, command, bounds):
-    path, other = tmp_path / "1", encode_command(b"CLUSTER", b"SYNCSLOTS", b"FINISH")
-    path.write_bytes(encode_command(*command.split()) + other)
+    path, other = tmp_path / "1", packed(b"CLUSTER", b"SYNCSLOTS", b"FINISH")
+    path.write_bytes(packed(*command.split()) + other)
     rewrite_in_place([path])
-    script = encode_command(b"SCRIPT", b"LOAD", DELETE_SLOTS) + encode_command(
-        b"EVALSHA", DELETE_SLOTS_SHA, b"0", *bounds.split()
-    )
+    script = packed(b"SCRIPT", b"LOAD", DELETE_SLOTS) + packed(b"EVALSHA", DELETE_SLOTS_SHA, b"0", *bounds.split())
     assert path.read_bytes() == script + other

@@ -6,14 +6,14 @@ import os
 import pytest
 
 from topologies.data.data_files import find_data_files
-from topologies.data.file_formats import encode_command
 from topologies.data.scratch_content import pack_folder, snapshot_file
 from topologies.errors import InvalidInput
+from topologies.servers.resp import packed
 
 SAVED = 1_700_000_000
 RDB = b"REDIS0011\xfa\x05ctime\xc2" + SAVED.to_bytes(4, "little") + b"\xff" + bytes(8)
 PREAMBLE = b"REDIS0009\xfa\x0caof-preamble\xc0\x01\xff" + bytes(8)
-SET = encode_command(b"SET", b"a", b"1")
+SET = packed(b"SET", b"a", b"1")
 BASE, INCREMENT, MANIFEST = "dir/a.aof.2.base.rdb", "dir/a.aof.3.incr.aof", "dir/a.aof.manifest"
 PARTS = {
     BASE: RDB,

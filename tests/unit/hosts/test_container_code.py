@@ -40,7 +40,7 @@ def test_the_module_can_be_imported_from_the_archive_alone(entry: str, tmp_path:
 @pytest.mark.parametrize("entry", [CLIENTS, WATCHER, WORKLOADS, *BACKUP_JOBS])
 def test_it_needs_only_what_the_client_image_has(entry: str) -> None:
     packed_with_it = {*LIMITS, *POSTGRES} if entry == WORKLOADS else set()
-    known = {"topologies", "redis", "pydantic", "cronsim", *packed_with_it}
+    known = {"topologies", "redis", "hiredis", "pydantic", "cronsim", *packed_with_it}
     assert imported_packages(pack(entry)) - sys.stdlib_module_names <= known
 
 

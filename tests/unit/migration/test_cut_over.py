@@ -23,7 +23,8 @@ from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.stream_commands import KeyPositions, Router
 from topologies.migration.target import Target
 from topologies.servers.closed_for_restore import CHECK, is_given_up
-from topologies.servers.replication_stream import Command, packed
+from topologies.servers.replication_stream import Command
+from topologies.servers.resp import packed
 from topologies.stack.inventory import Access, Credentials
 
 RECORD = Record(Source("standalone", "redis", "8.0.2", (SourceServer("10.0.0.5", 6379),), Login()))

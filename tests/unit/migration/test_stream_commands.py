@@ -6,7 +6,7 @@ import pytest
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed
 from topologies.migration.stream_commands import KeyPositions, Router, StartAgain, key_positions
-from topologies.servers.replication_stream import packed
+from topologies.servers.resp import packed
 
 HALVES = TargetShards(("a", "b"), {slot: "a" if slot < 8192 else "b" for slot in range(16384)})
 """foo, {foo}:2 and {foo}:3 belong to b, bar and hello to a."""

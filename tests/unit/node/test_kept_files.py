@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from topologies.data.file_formats import encode_command
 from topologies.paths import NODE_SCRIPTS
+from topologies.servers.resp import packed
 
 STUBS = """
 . "$scripts/data_files.sh"; . "$scripts/kept_files.sh"
@@ -40,7 +40,7 @@ new_manifest() { cp "$DATA/$MANIFEST" "$DATA/new" && mv "$DATA/new" "$DATA/$MANI
 """
 BEFORE = "role:master master_replid:old connected_slaves:1 total_net_repl_input_bytes:0 db0:keys=1"
 AFTER = "role:slave master_host:peer master_replid:new db0:keys=1"
-SET = encode_command(b"SET", b"key", b"x" * 21)
+SET = packed(b"SET", b"key", b"x" * 21)
 assert len(SET) == 50
 
 
@@ -51,7 +51,7 @@ def run(tmp_path):
     shared.mkdir()
     (shared / "declared.conf").touch()
     (shared / "set").write_bytes(SET)
-    (shared / "del").write_bytes(encode_command(b"DEL", b"expired"))
+    (shared / "del").write_bytes(packed(b"DEL", b"expired"))
 
     def run(script: str, **variables: str) -> str:
         env = {

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from topologies.data.file_formats import encode_command
 from topologies.paths import NODE_SCRIPTS
+from topologies.servers.resp import packed
 
 SCRIPT = """
 . "$scripts/data_files.sh"; . "$scripts/kept_files.sh"
@@ -22,7 +22,7 @@ whole = re.match(rb"(\*3\r\n(\$3\r\n...\r\n){3})*", data)
 print(f"size={len(data)}, ok_up_to={whole.end()}, diff=0")
 """
 """Stands in for redis-check-aof, and knows only commands like those below."""
-FIRST, SECOND, THIRD = (encode_command(b"SET", key, b"\0\0\0") for key in (b"one", b"two", b"six"))
+FIRST, SECOND, THIRD = (packed(b"SET", key, b"\0\0\0") for key in (b"one", b"two", b"six"))
 HOLE = bytes(5000)
 LOG = "appendonly.aof.1.incr.aof"
 WRITTEN_AT = 1_700_000_000

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from topologies.backup.job.resource_limits import RateLimit
 from topologies.errors import Busy, Unreachable
 from topologies.servers.connect import open_socket
+from topologies.servers.resp import packed
 from topologies.servers.timeouts import SNAPSHOT_TIMEOUTS
 from topologies.stack.inventory import NodeEntry
 
@@ -104,8 +105,7 @@ class SnapshotStream:
 
     def _ask(self, *command: str) -> str:
         assert self._socket is not None  # noqa: S101 - opened before
-        packed = b"".join(b"$%d\r\n%b\r\n" % (len(word.encode()), word.encode()) for word in command)
-        self._socket.sendall(b"*%d\r\n" % len(command) + packed)
+        self._socket.sendall(packed(*command))
         answer = self._line()
         while answer == "":
             answer = self._line()

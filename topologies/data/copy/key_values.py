@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
-from topologies.servers.replication_stream import packed
+from topologies.servers.resp import packed
 
 READ_VALUES = (Path(__file__).parent / "read_values.lua").read_bytes()
 LARGE_BYTES = 16 << 20
