@@ -39,6 +39,7 @@ from topologies.hosts import owned_objects
 from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container, remove_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.remote_engine import is_engine_remote, tunnel
+from topologies.modules.known import load_arguments
 from topologies.next_steps import Remedy
 from topologies.servers.connect import is_redis_at, open_client, take_connection
 from topologies.servers.node_connections import Refused
@@ -59,13 +60,14 @@ VOLUME_FOLDER = "/files"
 INCREMENTS = "increments.manifest"
 """A manifest of the increments alone."""
 PORT = 6379
-NO_PRIMARY = "127.0.0.1 0"
+NO_PRIMARY = ("127.0.0.1", "0")
 """Nothing can listen on port 0, so this primary is never found."""
 START_SECONDS = 30.0
 COMMAND_SECONDS = 60.0
 DUMP_SECONDS = 600.0
 """The time of DUMP grows faster than the key's size: 40 s for a key of 300 MB on a busy machine."""
 POLL_SECONDS = 0.05
+RAW_BYTES = 1 << 18
 DIRECT_SECONDS = 0.5
 TUNNEL_SECONDS = 15.0
 """The first reply through a tunnel waits for `docker exec`, and perhaps for several ssh logins."""
@@ -85,6 +87,11 @@ class ScratchServer:
     notes_database: int
     """Callers may keep notes in this database: the content has no keys there."""
     _password: str = field(repr=False)
+
+    @property
+    def is_relay(self) -> bool:
+        """Whether it follows a real primary, and so has no database for notes (migration/relay.py)."""
+        return self.notes_database < 0
 
     def client(self, seconds: float = COMMAND_SECONDS) -> redis.Redis:
         """A client without retries whose replies are bytes."""
@@ -152,6 +159,15 @@ class ScratchConnection:
             raise problem
         return replies
 
+    def raw_bytes(self) -> Iterator[bytes]:
+        """What the server sends from now on, unparsed. Raises Unreachable when that ends."""
+        try:
+            while chunk := self._connection._sock.recv(RAW_BYTES):
+                yield chunk
+        except OSError as error:
+            raise self._unreachable(error) from None
+        raise self._unreachable(ConnectionError("it closed the connection"))
+
     def skip(self, replies: int) -> None:
         """Read and discard pending replies, ignoring errors."""
         with contextlib.suppress(Unreachable):
@@ -162,7 +178,7 @@ class ScratchConnection:
     def close(self) -> None:
         self._client.close()
 
-    def _unreachable(self, error: redis.RedisError) -> Unreachable:
+    def _unreachable(self, error: Exception) -> Unreachable:
         return Unreachable(f"{self._name} does not answer: {error}")
 
 
@@ -249,7 +265,7 @@ def _read_settings(container: Container) -> dict[str, str]:
 
 def image_and_command(server: Engine | str, settings_file: str) -> tuple[str, str]:
     """The image of an engine, and the shell command that starts its server, with its modules."""
-    image, modules = (server, []) if isinstance(server, str) else (server.image, server.module_arguments)
+    image, modules = (server, []) if isinstance(server, str) else (server.image, [*load_arguments(server.modules)])
     return image, f"exec $(command -v redis-server || command -v valkey-server) {shlex.join([settings_file, *modules])}"
 
 
@@ -284,7 +300,7 @@ def _settings(password: str, content: Content | None) -> dict[str, str]:
         "databases": str(databases + 1),  # the last one is for notes
         "maxmemory": "0",
         "proto-max-bulk-len": "4gb",
-        "replicaof": NO_PRIMARY,
+        "replicaof": " ".join(NO_PRIMARY),
         "replica-read-only": "no",
     }
     if isinstance(content, FilesOnVolume):

@@ -42,11 +42,6 @@ class Engine(_Frozen):
     user: str = ""
     modules: tuple[str, ...] = ()
 
-    @property
-    def module_arguments(self) -> list[str]:
-        """The arguments with which a server loads the modules."""
-        return [word for module in self.modules for word in ("--loadmodule", *module.split())]
-
 
 class NodeEntry(_Frozen):
     """One server process.

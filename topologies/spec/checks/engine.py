@@ -7,7 +7,7 @@ from topologies.spec.engine_versions import OLDEST_VERSIONS, tested_versions, ve
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
 
-MODULE = re.compile(r"(?:[A-Za-z][\w.-]*|/[\w./+-]+)(?: (?!--)[\w./:=+@%-]+)*", re.ASCII)
+MODULE = re.compile(r"(?:[A-Za-z][\w.-]*|/[\w./+-]+)(?: (?!--)[\w./:;=+@%-]+)*", re.ASCII)
 """A name or an absolute path, and arguments. The start script splits them at spaces and commas."""
 IMAGE = re.compile(
     r"^(?:[a-zA-Z0-9.-]+(?::\d+)?/)?[a-z0-9]+(?:[._-]+[a-z0-9]+)*(?:/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*"
