@@ -114,7 +114,10 @@ def show(found: StackDigest, comparison: Comparison | None) -> None:
     if total.changes:
         console.print(f"{total.changes:,} changes meanwhile: this digest belongs to no single moment")
     if total.opaque:
-        console.print(f"{total.opaque:,} keys of types of modules: hashed as DUMP gives them, which depends on the version")
+        console.print(
+            f"{total.opaque:,} keys of modules, whose hashes depend on the module's version; {total.dumped:,} are hashed as DUMP "
+            "gives them. What modules hold outside their keys, such as Search indexes, is not compared"
+        )
     if found.libraries_differ:
         console.print("not all shards have the same function libraries")
     if comparison is None:

@@ -1,4 +1,5 @@
 -- Hashes keys on the server, a small bounded part per call, reading only. Its definition stands in digest.py.
+-- modules/values.lua is put before it.
 --
 -- ARGV: mode, database, "1" when fields of hashes can expire, ms allowed, boundaries in ms joined by spaces, then by mode
 --   scan   cursor                   keys that SCAN finds, until the time is used up
@@ -6,7 +7,8 @@
 --   part   kind, key, position, n   a part of one large key; of a vector set the elements that follow as further arguments
 -- scan and keys answer {next cursor, records, keys left over, large keys, opaque keys}. A record is the 40 hex digits of a key's hash
 -- and a letter: "-" without expiry, else "A" and the number of boundaries that are not later. A field with an expiry of its own is a
--- record too, with a small letter. A large key is {key, type, expiry}. Each opaque key has two records there: with and without its value.
+-- record too, with a small letter. A large key is {key, type, expiry}. An opaque key is {record, record without its value, 1 when its
+-- module was asked for the value}.
 -- part answers {next position ("" at the end), sum of the hashes of its elements, number of elements, records of fields, 1 when there
 -- were fields without an expiry, the latest expiry of the others or -1}.
 -- Every answer ends in 1 when it met a pending entry without a consumer, and in the CPU time that it took, in microseconds; -1 where
@@ -276,7 +278,19 @@ local function add_array(key)
   return true
 end
 
--- Adds the elements of a key; false when it is large. The second result says that it is opaque.
+local MODULE_READERS
+
+-- Adds a part of a key that its module can be asked about, and answers the next position; nil for other types.
+local function add_module_part(key, kind, position)
+  MODULE_READERS = MODULE_READERS or module_readers(call)
+  return MODULE_READERS[kind] and MODULE_READERS[kind](key, position, function(words)
+    for i = 1, #words do words[i] = frame(words[i]) end
+    add(table.concat(words))
+    estimate = estimate + #words * ELEMENT / 2
+  end)
+end
+
+-- Adds the elements of a key; false when it is large. An opaque key has a second result: 1 when its module was asked, else 0.
 local function add_value(key, kind)
   if kind == 'string' then
     local value = call('GETRANGE', key, '0', END_OF_CHUNK)
@@ -292,8 +306,14 @@ local function add_value(key, kind)
   end
   if kind == 'array' then return add_array(key) end
   if not SIZE[kind] then
-    add('d' .. sub(call('DUMP', key), 1, -11))  -- without its version and checksum
-    return true, true
+    local following = add_module_part(key, kind, '')
+    if not following then
+      add('d' .. sub(call('DUMP', key), 1, -11))  -- without its version and checksum
+    elseif following ~= '' then
+      total()  -- it is read again from its beginning
+      return false
+    end
+    return true, following and 1 or 0
   end
   if call(SIZE[kind], key) > ELEMENTS or call('MEMORY', 'USAGE', key, 'SAMPLES', 0) > BYTES then return false end
   WHOLE[kind](key)
@@ -311,7 +331,7 @@ local function take(key)
   if expiry == -2 then return end
   local time = expiry == -1 and '-1' or integer(expiry)
   lasting, longest = false, -1
-  local is_added, is_opaque = add_value(key, kind)
+  local is_added, is_read = add_value(key, kind)
   if not is_added then
     large[#large + 1] = {key, kind, time}
     return
@@ -324,7 +344,7 @@ local function take(key)
   local hash = sha1(head .. total())
   records[#records + 1] = hash
   records[#records + 1] = letter
-  if is_opaque then opaque[#opaque + 1] = {hash .. letter, sha1(head) .. letter} end
+  if is_read then opaque[#opaque + 1] = {hash .. letter, sha1(head) .. letter, is_read} end
   estimate = estimate + KEY
 end
 
@@ -365,6 +385,9 @@ local PART = {
   end,
   vectorset = function(key)
     return '', add_vectors(key, {unpack(ARGV, 10)})
+  end,
+  module = function(key, position)
+    return add_module_part(key, call('TYPE', key)['ok'], position) or error('no such key'), 1
   end,
   state = function(key)
     return '', #add_stream_state(key)

@@ -16,7 +16,8 @@ with the expiry as PEXPIRETIME gives it (Unix time in ms, -1 for none) and the b
              XNACK), deliveries
     array    H( frame(index) frame(value) ) of elements, and H( "n" frame(next index of ARINSERT) ), -1 when there is none
     vectorset  H( "v" frame(element) frame(attributes) frame(word) … ) with the words that VEMB gives with RAW
-    others   H( "d" DUMP without its version and checksum ), which depends on the engine's encoding; they are counted as opaque
+    time series, Top-K, t-digest, suggestions  H( frame(word) … ) of each list of words that modules/values.lua gives
+    others   H( "d" DUMP without its version and checksum ), which depends on the engine's encoding
 
 and that of a field that expires at t (Unix time in ms), apart from its key, because the hash without it is still the same hash,
 
@@ -41,8 +42,9 @@ from typing import Any
 
 from topologies.errors import InvalidInput
 
-DEFINITION = 2
-"""Definition 1 hashed arrays by their DUMP, and the clock for pending entries without a consumer."""
+DEFINITION = 3
+"""Definition 2 hashed all keys of modules by their DUMP. Definition 1 also did so with arrays, and hashed the clock for pending
+entries without a consumer."""
 MODULUS = 1 << 160
 HEX_DIGITS = 40
 RECORD_LENGTH = HEX_DIGITS + 1
@@ -74,10 +76,13 @@ def hash_number(data: bytes) -> int:
     return int.from_bytes(hashlib.sha1(data, usedforsecurity=False).digest(), "big")
 
 
+def key_head(database: int, key: bytes, kind: bytes, expiry_ms: int) -> bytes:
+    return frame(b"%d" % database) + frame(key) + frame(kind) + frame(whole(expiry_ms))
+
+
 def key_hash(database: int, key: bytes, kind: bytes, expiry_ms: int, body: int) -> int:
     """The hash of a key, computed from the sum over its elements."""
-    head = frame(b"%d" % database) + frame(key) + frame(kind) + frame(whole(expiry_ms))
-    return hash_number(head + b"%040x" % (body % MODULUS))
+    return hash_number(key_head(database, key, kind, expiry_ms) + b"%040x" % (body % MODULUS))
 
 
 @dataclass(frozen=True)
@@ -134,9 +139,10 @@ class Digest:
     """The digest of a server, a shard or a stack. Digests with the same boundaries can be added.
 
     `parts` maps letters to keys by expiry (see `letter_of`); small letters are fields. `began_ms` and `ended_ms` are Unix
-    times of the servers. `libraries` are hashes of function libraries. `opaque` counts keys that were hashed by their DUMP.
+    times of the servers. `libraries` are hashes of function libraries. `opaque` counts the keys of modules.
     `changes` counts what was written, expired or evicted during the reading: unless it is 0, the digest shows no single moment.
-    `dumps` is what the values of opaque keys add to each part. `has_unowned`: streams have pending entries without a consumer.
+    `dumps` is what the values of opaque keys add to each part. `answers` is the share of those that were hashed by what their
+    module answers, and `modules` has its name and version. `has_unowned`: streams have pending entries without a consumer.
     """
 
     boundaries_ms: tuple[int, ...]
@@ -149,6 +155,8 @@ class Digest:
     dumps: Mapping[str, Part] = field(default_factory=dict)
     has_unowned: bool = False
     definition: int = DEFINITION
+    answers: Mapping[str, Part] = field(default_factory=dict)
+    modules: frozenset[str] = frozenset()
 
     @property
     def all(self) -> Part:
@@ -174,11 +182,20 @@ class Digest:
             add_by_letter(self.dumps, other.dumps),
             self.has_unowned or other.has_unowned,
             min(self.definition, other.definition),
+            add_by_letter(self.answers, other.answers),
+            self.modules | other.modules,
         )
 
-    def without_dumps(self) -> "Digest":
-        """With only the database, name, type and expiry of each opaque key."""
-        return replace(self, parts=add_by_letter(self.parts, {letter: -part for letter, part in self.dumps.items()}), dumps={})
+    @property
+    def dumped(self) -> int:
+        """The number of keys that were hashed by their DUMP."""
+        return self.opaque - add_parts(self.answers.values()).keys
+
+    def without_dumps(self, keep_answers: bool = False) -> "Digest":
+        """With only the database, name, type and expiry of each opaque key, or of each that was hashed by its DUMP."""
+        parts = add_by_letter(self.parts, {letter: -part for letter, part in self.dumps.items()})
+        kept = {letter: Part(0, part.total) for letter, part in self.answers.items() if keep_answers}
+        return replace(self, parts=add_by_letter(parts, kept), dumps=kept, answers=self.answers if keep_answers else {})
 
     def to_data(self) -> dict[str, Any]:
         """As JSON, for `of_data`."""
@@ -186,7 +203,7 @@ class Digest:
             "digest": self.all.hex,
             "keys": self.all.keys,
             "boundaries_ms": list(self.boundaries_ms),
-            "parts": {letter: {"keys": part.keys, "digest": part.hex} for letter, part in sorted(self.parts.items())},
+            "parts": _parts_to_data(self.parts),
             "libraries": sorted(self.libraries),
             "opaque": self.opaque,
             "changes": self.changes,
@@ -195,7 +212,17 @@ class Digest:
             "dumps": {letter: part.hex for letter, part in sorted(self.dumps.items())},
             "has_unowned": self.has_unowned,
             "definition": self.definition,
+            "answers": _parts_to_data(self.answers),
+            "modules": sorted(self.modules),
         }
+
+
+def _parts_to_data(parts: Mapping[str, Part]) -> dict[str, Any]:
+    return {letter: {"keys": part.keys, "digest": part.hex} for letter, part in sorted(parts.items())}
+
+
+def _parts_of_data(data: Mapping[str, Any]) -> dict[str, Part]:
+    return {letter: Part(int(part["keys"]), int(part["digest"], 16)) for letter, part in data.items()}
 
 
 def of_data(data: Mapping[str, Any]) -> Digest:
@@ -203,7 +230,7 @@ def of_data(data: Mapping[str, Any]) -> Digest:
     try:
         return Digest(
             tuple(int(value) for value in data["boundaries_ms"]),
-            {letter: Part(int(part["keys"]), int(part["digest"], 16)) for letter, part in data["parts"].items()},
+            _parts_of_data(data["parts"]),
             frozenset(str(value) for value in data["libraries"]),
             int(data["opaque"]),
             int(data["changes"]),
@@ -212,6 +239,8 @@ def of_data(data: Mapping[str, Any]) -> Digest:
             {letter: Part(0, int(total, 16)) for letter, total in data.get("dumps", {}).items()},
             bool(data.get("has_unowned")),
             int(data.get("definition", 1)),
+            _parts_of_data(data.get("answers", {})),
+            frozenset(str(value) for value in data.get("modules", ())),
         )
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise InvalidInput(f"this is no digest as `digest --json` prints it: {error!r}") from None
@@ -285,21 +314,30 @@ def compare_copies(first: Digest, second: Digest) -> Comparison:
     """As `compare`, for data whose opaque keys were loaded from the same bytes, which a checksum has proven.
 
     Their DUMP can differ all the same: with the order of a module's hash table, its version, or `rdbcompression`. Then their
-    values are left out. A digest of definition 1 cannot leave them out, so a difference is not certain.
+    values are left out. The answers of modules are compared even so, if the same versions gave them. A digest of definition 1
+    cannot leave them out, so a difference is not certain.
     """
     whole = compare(first, second)
     if whole.equal or not first.opaque:
         return whole
     if min(first.definition, second.definition) == 1:
         return replace(whole, certain=False)
-    rest = compare(first.without_dumps(), second.without_dumps())
-    return replace(rest, left_out_values=first.opaque) if rest.equal else rest
+    keep_answers = _same_answers(first, second)
+    rest = compare(first.without_dumps(keep_answers), second.without_dumps(keep_answers))
+    return replace(rest, left_out_values=first.dumped if keep_answers else first.opaque) if rest.equal else rest
+
+
+def _same_answers(first: Digest, second: Digest) -> bool:
+    """Whether modules were asked alike: other versions write numbers and defaults in other ways."""
+    if not (first.answers and second.answers):
+        return not (first.answers or second.answers) or first.definition == second.definition
+    return first.modules == second.modules
 
 
 def _same_definition(first: Digest, second: Digest) -> bool:
-    """Whether all keys were hashed alike. Earlier releases counted arrays, and at first vector sets, as opaque."""
+    """Whether all keys were hashed alike. Definition 1 counted arrays, and at first vector sets, as opaque."""
     is_unaffected = first.opaque == second.opaque and not first.has_unowned and not second.has_unowned
-    return first.definition == second.definition == DEFINITION or is_unaffected
+    return (min(first.definition, second.definition) > 1 or is_unaffected) and _same_answers(first, second)
 
 
 def compare_until_certain(

@@ -22,18 +22,20 @@ from topologies.data.digest import (
     frame,
     hash_number,
     key_hash,
+    key_head,
     keys_in,
     letter_of,
     sum_records,
 )
 from topologies.data.pipeline import Pipeline
 from topologies.data.short_strings import scan_steps
+from topologies.modules.known import READ_BY, READ_TYPES, VALUE_READERS, loaded_modules
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
 
 T = TypeVar("T")
 
-SCRIPT = (Path(__file__).parent / "digest.lua").read_bytes()
+SCRIPT = VALUE_READERS + (Path(__file__).parent / "digest.lua").read_bytes()
 _SHA = hashlib.sha1(SCRIPT, usedforsecurity=False).hexdigest()
 
 Ask = Callable[..., Any]
@@ -104,15 +106,19 @@ class _Keys:
     parts: dict[str, Part] = field(default_factory=dict)
     dumps: dict[str, Part] = field(default_factory=dict)
     opaque: int = 0
+    answers: dict[str, Part] = field(default_factory=dict)
 
     def add(self, other: "_Keys") -> None:
         self.parts, self.dumps = add_by_letter(self.parts, other.parts), add_by_letter(self.dumps, other.dumps)
+        self.answers = add_by_letter(self.answers, other.answers)
         self.opaque += other.opaque
 
-    def add_opaque(self, with_value: bytes, without_value: bytes) -> None:
-        letter, value = with_value[HEX_DIGITS:].decode(), int(with_value[:HEX_DIGITS], 16) - int(without_value[:HEX_DIGITS], 16)
+    def add_opaque(self, letter: str, value: int, is_read: bool) -> None:
+        """`value` is what the key's value adds to its hash."""
         self.dumps[letter] = self.dumps.get(letter, Part()) + Part(0, value)
         self.opaque += 1
+        if is_read:
+            self.answers[letter] = self.answers.get(letter, Part()) + Part(1, value)
 
 
 class DigestReader:
@@ -164,9 +170,11 @@ class DigestReader:
 
     def _finish(self, keys: _Keys, began_ms: int) -> Digest:
         self._select(0)
+        versions = loaded_modules(self._ask) if keys.answers else {}
         return Digest(
             self._boundaries_ms, keys.parts, frozenset(self._libraries()), keys.opaque, began_ms=began_ms,
-            ended_ms=self._now_ms(), dumps=keys.dumps, has_unowned=self._has_unowned,
+            ended_ms=self._now_ms(), dumps=keys.dumps, has_unowned=self._has_unowned, answers=keys.answers,
+            modules=frozenset(f"{name} {version}" for name, version in versions.items() if name in READ_BY),
         )  # fmt: skip
 
     # ---- the server -------------------------------------------------------------------------------------------------
@@ -260,10 +268,10 @@ class DigestReader:
         while True:
             records, left_over, large, opaque = found
             sum_records(records.decode(), keys.parts)
-            for both_records in opaque:
-                keys.add_opaque(*both_records)
+            for whole, head, is_read in opaque:
+                keys.add_opaque(whole[HEX_DIGITS:].decode(), int(whole[:HEX_DIGITS], 16) - int(head[:HEX_DIGITS], 16), is_read)
             for key, kind, expiry in large:
-                self._add_large(key, kind, int(float(expiry)), keys.parts)
+                self._add_large(key, kind, int(float(expiry)), keys)
             letters = records[HEX_DIGITS::RECORD_LENGTH].decode()
             self._watch(sum(not letter.islower() for letter in letters) + len(large))
             if not left_over:
@@ -272,7 +280,7 @@ class DigestReader:
 
     # ---- large keys -------------------------------------------------------------------------------------------------
 
-    def _add_large(self, key: bytes, kind: bytes, expiry_ms: int, parts: dict[str, Part]) -> None:
+    def _add_large(self, key: bytes, kind: bytes, expiry_ms: int, keys: _Keys) -> None:
         try:
             body = self._body(key, kind.decode())
         except Refused as error:
@@ -284,12 +292,16 @@ class DigestReader:
         own = letter_of(end_of(expiry_ms, body.lasting, body.longest_ms), self._boundaries_ms)
         value = Part(1, key_hash(self._database, key, kind, expiry_ms, body.total))
         for letter, part in [(own, value), *body.fields.items()]:
-            parts[letter] = parts.get(letter, Part()) + part
+            keys.parts[letter] = keys.parts.get(letter, Part()) + part
+        if kind in READ_TYPES:
+            keys.add_opaque(own, value.total - hash_number(key_head(self._database, key, kind, expiry_ms)), is_read=True)
 
     def _body(self, key: bytes, kind: str) -> _Body:
         """What a large key holds."""
         if kind == "string":
             return self._read_parts(key, kind, b"0", CHUNKS_PER_CALL)
+        if kind.encode() in READ_TYPES:
+            return self._read_parts(key, "module", b"", 0)
         if kind == "vectorset":
             return self._vectors(key)
         if kind == "array":

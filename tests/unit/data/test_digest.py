@@ -208,6 +208,31 @@ def test_copies_may_differ_in_the_dump_of_a_module_key_and_in_nothing_else():
         assert (found.equal, found.certain) == (False, True)
 
 
+def with_series(value, dump=10, version="timeseries 11202"):
+    """A key that was hashed by its DUMP, and one that was hashed by the answers of its module."""
+    return Digest(
+        BOUNDARIES, {NEVER: Part(2, 5 + value + dump)}, opaque=2, dumps={NEVER: Part(0, value + dump)},
+        answers={NEVER: Part(1, value)}, modules=frozenset({version}),
+    )  # fmt: skip
+
+
+def test_a_dump_that_varies_does_not_hide_what_a_module_answers():
+    stored = of_data(with_series(1).to_data())
+    assert compare_copies(stored, with_series(1, dump=20)).left_out_values == 1
+    for other in (with_series(2), with_series(2, dump=20)):
+        found = compare_copies(stored, other)
+        assert (found.equal, found.certain) == (False, True)
+
+
+@pytest.mark.parametrize(
+    "stored", [with_series(1, version="timeseries 80800"), replace(with_series(1), answers={}, modules=frozenset(), definition=2)]
+)
+def test_answers_of_another_version_or_release_prove_no_damage(stored):
+    assert not compare(stored, with_series(2)).certain
+    found = compare_copies(stored, with_series(2))
+    assert (found.equal, found.left_out_values) == (True, 2)
+
+
 def test_counters_tell_writes_expiry_and_a_reset() -> None:
     before = {
         "rdb_changes_since_last_save": "5",
