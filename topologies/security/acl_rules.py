@@ -61,7 +61,8 @@ def data_node_rules(spec: Spec) -> dict[str, str]:
     application = [DATA_NODES[APPLICATION_USER], *(f"+{command}" for command in index_commands(spec))]
     if spec.topology == "sentinel":
         application.append(NOT_TO_SENTINELS)
-    return {**DATA_NODES, APPLICATION_USER: " ".join(application), **own, **spec.users}
+    rules = {**DATA_NODES, APPLICATION_USER: " ".join(application), **own, **spec.users}
+    return rules | {user: spec.engine.uncategorised.complete(rules[user]) for user in (APPLICATION_USER, *spec.users)}
 
 
 def sentinel_rules(spec: Spec) -> dict[str, str]:

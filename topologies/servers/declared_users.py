@@ -127,10 +127,11 @@ def _live_users(link: Link) -> dict[str, User]:
 
 
 def _categories(link: Link) -> Categories:
+    """`all` is asked for too, because the commands of a module need not be in any category."""
     names = [text(name) for name in items(link.ask("ACL", "CAT"))]
-    replies: list[Reply | Refused] = link.ask_all([["ACL", "CAT", name] for name in names])
+    replies: list[Reply | Refused] = link.ask_all([*(["ACL", "CAT", name] for name in names), ["COMMAND", "LIST"]])
     return {
         name: frozenset(text(command).lower() for command in items(reply))
-        for name, reply in zip(names, replies, strict=True)
+        for name, reply in zip((*names, "all"), replies, strict=True)
         if not isinstance(reply, Refused)
     }

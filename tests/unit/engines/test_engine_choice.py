@@ -9,6 +9,7 @@ from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolu
 from topologies.hosts.images import engine_choice, node_images
 from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
 from topologies.hosts.images.image_facts import ImageFacts, parse_facts
+from topologies.modules.known import Uncategorised
 from topologies.provision.resources import stack_images
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
@@ -48,6 +49,7 @@ def settle(monkeypatch):
 
         monkeypatch.setattr(node_images, "provide_image", provide)
         monkeypatch.setattr(node_images, "read_facts", lambda _client, image: available[image])
+        monkeypatch.setattr(engine_choice, "read_uncategorised", lambda *_: Uncategorised())
         spec = Spec.model_validate({"topology": "standalone", "engine": declared, "change": {"accept_loss": accept_loss}})
         return with_engine(spec, "shop", {"local": None}, run.notes.append, former).engine
 

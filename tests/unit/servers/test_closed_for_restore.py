@@ -48,7 +48,7 @@ class Server(FakeLink):
                 return [f"user {name} {' '.join(rules)}" for name, rules in self.users.items()]
             case ["ACL", "CAT"]:
                 return ["all"]
-            case ["ACL", "CAT", _]:
+            case ["ACL", "CAT", _] | ["COMMAND", "LIST"]:
                 return ["get", "set", "psync"]
             case ["ACL", "SETUSER", name, "reset", *rules]:
                 self.users[name] = rules

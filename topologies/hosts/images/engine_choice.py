@@ -12,6 +12,7 @@ from topologies.errors import InvalidInput
 from topologies.hosts.engine_state import EngineState, joined, stack_of
 from topologies.hosts.images.image_facts import ImageFacts
 from topologies.hosts.images.image_recipes import KIND_LABEL
+from topologies.hosts.images.module_commands import read_uncategorised
 from topologies.hosts.images.node_images import Candidate, candidates_of, obtain, obtain_first
 from topologies.hosts.images.provide import to_stderr
 from topologies.hosts.volume_files import parse_identity, read_files
@@ -52,6 +53,8 @@ def with_engine(
     modules = settled_modules(declared.modules, image, facts, former)
     engine = declared.with_fields(name=facts.name, version=facts.release.version, image=image, modules=modules)
     _require_user(engine, facts)
+    if modules:
+        engine = engine.with_uncategorised(read_uncategorised(where[0][0], image, modules, report))
     if former and not (spec.change.accept_loss or has_consent(stack)):
         _require_former_modules(stack, former, modules)
     settled = spec.model_copy(update={"engine": engine})

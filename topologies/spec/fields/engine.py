@@ -4,6 +4,7 @@ from typing import Annotated, Any, Self
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ModelWrapValidatorHandler, PrivateAttr, model_validator
 
+from topologies.modules.known import Uncategorised
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, EngineName, tested_versions
 
 ALL_MODULES = "all"
@@ -52,6 +53,7 @@ class EngineSpec(BaseModel):
 
     _major: str = PrivateAttr("")
     """Of `version: 8`, where that leaves a choice."""
+    _uncategorised: Uncategorised = PrivateAttr(Uncategorised())
 
     @model_validator(mode="wrap")
     @classmethod
@@ -87,6 +89,16 @@ class EngineSpec(BaseModel):
     def is_known_from_image_only(self) -> bool:
         """Whether the server may know more than any recorded list: its image decides, or a module of the user."""
         return bool(self.image and self.is_version_open) or any(entry.startswith("/") for entry in self.modules or ())
+
+    @property
+    def uncategorised(self) -> Uncategorised:
+        """The commands of its modules that their ACL category lacks. Known only once the image was asked."""
+        return self._uncategorised
+
+    def with_uncategorised(self, commands: Uncategorised) -> "EngineSpec":
+        engine = self.model_copy()
+        engine._uncategorised = commands
+        return engine
 
     def allows(self, version: str) -> bool:
         """Whether a major.minor version agrees with what is declared."""

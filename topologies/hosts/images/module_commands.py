@@ -1,0 +1,50 @@
+"""Asks an image for the commands of its modules. A server does not start if its ACL file names a command that it lacks."""
+
+import contextlib
+import hashlib
+import json
+import logging
+import shlex
+from collections.abc import Sequence
+from typing import Any
+
+from topologies.hosts import owned_objects
+from topologies.hosts.container import ContainerDescription, ContainerFailed, run_container
+from topologies.hosts.images.image_facts import NO_STACK, PURPOSE
+from topologies.modules.known import Uncategorised, load_arguments
+from topologies.paths import cache_folder
+from topologies.progress import Report
+
+QUESTION = """
+cd /tmp
+$(command -v redis-server || command -v valkey-server) --port 0 --unixsocket /tmp/socket --save '' {modules} >&2 &
+until $(command -v redis-cli || command -v valkey-cli) -s /tmp/socket -2 --json COMMAND 2>/dev/null; do
+    kill -0 $! || exit 1
+    sleep 0.05
+done
+"""
+
+log = logging.getLogger(__name__)
+
+
+def read_uncategorised(client: Any, image: str, modules: Sequence[str], report: Report) -> Uncategorised:
+    """Of an image that the engine has, with these entries of `engine.modules`. The answer is cached by the image's id.
+
+    Nothing if the server does not start with them: the trial of a node then reports that, with its log.
+    """
+    image_id = client.api.inspect_image(image)["Id"]
+    question = QUESTION.format(modules=shlex.join(load_arguments(modules)))
+    cached = cache_folder() / "image-facts" / f"commands-{hashlib.sha256(f'{image_id}{question}'.encode()).hexdigest()}"
+    with contextlib.suppress(OSError, ValueError):
+        return Uncategorised.of(json.loads(cached.read_bytes()))
+    labels = owned_objects.labels(PURPOSE, NO_STACK)
+    try:
+        answer = run_container(client, ContainerDescription(image=image_id, command=["sh", "-c", question], labels=labels))
+    except ContainerFailed as error:
+        log.info("%s does not start with its modules: %s", image, error)
+        report(f"{image} did not start with engine.modules, so -@write and -@admin may not cover the commands of modules")
+        return Uncategorised()
+    with contextlib.suppress(OSError):
+        cached.parent.mkdir(parents=True, exist_ok=True)
+        cached.write_bytes(answer)
+    return Uncategorised.of(json.loads(answer))
