@@ -168,7 +168,9 @@ def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -
     if findings.different:
         lines += _key_lines("different; the stack keeps its own value", findings.different)
         lines.append(f"  the kept values are in {kept.container}:{kept.path}, which `docker cp` copies and `replay` loads")
-    return lines
+    if findings.definitions:
+        lines.append(f"  {'would be added' if dry_run else 'added'} for Search: {', '.join(findings.definitions)}")
+    return [*lines, *(f"  {note}" for note in findings.notes)]
 
 
 def _key_lines(title: str, keys: Sequence[Key]) -> list[str]:
@@ -188,7 +190,7 @@ def _as_data(kept: KeptFiles) -> dict[str, Any]:
 def _findings_as_data(findings: Findings) -> dict[str, Any]:
     lists = {"merged": findings.merged, "missing": findings.missing, "different": findings.different}
     keys = {title: [{"database": number, "key": _text(name)} for number, name in sorted(found)] for title, found in lists.items()}
-    return {"identical": findings.identical, **keys}
+    return {"identical": findings.identical, **keys, "search_definitions": findings.definitions, "notes": findings.notes}
 
 
 def _finish(

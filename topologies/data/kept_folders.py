@@ -11,6 +11,7 @@ from pathlib import Path, PurePosixPath
 from docker.errors import APIError
 
 from topologies.data.copy.merge import Findings, Merge
+from topologies.data.copy.module_state import read_search
 from topologies.data.copy.target_readiness import require_writable
 from topologies.data.copy.target_shards import TargetConnection, connect, disconnect, find_targets
 from topologies.data.scratch_content import snapshot_file
@@ -44,12 +45,12 @@ def merge_folder(owner: Inventory, kept: KeptFiles, target: Access, dry_run: boo
             try:
                 merge = Merge(session, primaries, shards)
                 findings = merge.compare()
-                if dry_run or not findings.missing:
-                    return findings
-                merge.require_room(inventory.stack, findings.missing)
-                require_writable(target, shards)
-                findings = merge.add_missing(findings)
-                for primary in primaries.values():
+                if findings.missing and not dry_run:
+                    merge.require_room(inventory.stack, findings.missing)
+                    require_writable(target, shards)
+                    findings = merge.add_missing(findings)
+                merge.add_definitions(read_search(scratch), findings, dry_run)
+                for primary in primaries.values() if not dry_run and (findings.merged or findings.definitions) else ():
                     _await_replicas(primary)
                 return findings
             finally:

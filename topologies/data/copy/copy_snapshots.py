@@ -6,15 +6,16 @@ compared with each other and with what the stack can hold. Keys of modules are c
 
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial, reduce
 from itertools import combinations
 from operator import add
 from typing import Any, TypeVar
 
+from topologies.data.copy.module_state import copy_search, read_search, require_search_fits
 from topologies.data.copy.opaque_keys import require_faithful_copies
 from topologies.data.copy.snapshot_requirements import (
     library_conflict,
@@ -33,11 +34,12 @@ from topologies.data.digest import Comparison, Digest, boundaries_from, compare_
 from topologies.data.scratch_content import Content
 from topologies.data.scratch_log import name_of, too_many_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
-from topologies.data.search_indexes import index_names, require_indexes
 from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
 from topologies.health.observation import observe
+from topologies.modules.known import loaded_modules, unchecked
+from topologies.modules.search import Definitions, index_names
 from topologies.progress import Report
 from topologies.servers.capacity import Capacity, more_memory, read_capacity
 from topologies.servers.node_connections import Fleet
@@ -119,6 +121,7 @@ def copy_into_stack(
         _require_distinct_keys(snapshots, [one.scratch for one in loaded])
         require_room(access, shards, [one.scratch for one in loaded])
         require_faithful_copies(access.inventory, [one.scratch for one in loaded if one.digest.opaque])
+        definitions = _each(loaded, lambda one, _: read_search(one.scratch))
         resumed = resume and any(one.is_begun for one in loaded)
         if not resumed and not replace:
             require_empty(access, shards)
@@ -130,6 +133,8 @@ def copy_into_stack(
                 one.scratch.ask_once(lambda session: CopyNotes(session).write("position", {}))
         loaded_seconds = time.monotonic() - began
         _copy_libraries(access, shards, loaded)
+        for note in _copy_module_state(access, shards, definitions):
+            say(note)
         say("going on where an earlier run stopped" if resumed else "copying keys")
         positions = _each(loaded, lambda one, told: _copy(access, one, told, say), watch)
         streamed_seconds = time.monotonic() - began
@@ -222,7 +227,7 @@ def _require_distinct_keys(snapshots: Sequence[Content], scratches: Sequence[Scr
 
 def require_room(access: Access, shards: TargetShards, sources: Sequence[ScratchServer]) -> None:
     """Raises InvalidInput when the stack has too few databases or cannot hold all function libraries, CheckFailed when it has
-    too little memory or disk, lacks Search indexes, or refuses writes."""
+    too little memory or disk, cannot hold the Search indexes, or refuses writes."""
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         answers = fleet.each(lambda link: read_capacity(link, access.inventory))
     capacities = {name: answer for name, answer in answers.items() if isinstance(answer, Capacity)}
@@ -238,8 +243,8 @@ def require_room(access: Access, shards: TargetShards, sources: Sequence[Scratch
         )
     if problem := library_conflict(library for one in sources for library in one.ask_once(read_libraries)):
         raise InvalidInput(f"{problem}, which no stack of another shape can hold together. Nothing was changed")
-    if indexes := set[str]().union(*(one.ask_once(lambda session: index_names(session.ask)) for one in sources)):
-        require_indexes(indexes, _ask_targets(access, shards, lambda target: index_names(target.ask)), access.inventory.stack)
+    with _connected(access, shards) as targets:
+        require_search_fits(access.inventory, targets, sources)
     _require_space(access, shards, capacities, sources)
     require_writable(access, shards)
 
@@ -305,10 +310,23 @@ def _copy_libraries(access: Access, shards: TargetShards, loaded: Sequence[Loade
             _ask_targets(access, shards, lambda target, dump=dump: target.ask("FUNCTION", "RESTORE", dump, "REPLACE"))  # type: ignore[misc]
 
 
+def _copy_module_state(access: Access, shards: TargetShards, definitions: Sequence[Definitions]) -> list[str]:
+    """Before the keys, which are then indexed as they come. Returns what the user must know."""
+    with _connected(access, shards) as targets:
+        notes = dict.fromkeys(note for one in definitions for note in copy_search(one, targets))
+        return [*notes, *unchecked(loaded_modules(targets[shards.primaries[0]].ask))]
+
+
 def _ask_targets(access: Access, shards: TargetShards, question: Callable[[TargetConnection], T]) -> dict[str, T]:
+    with _connected(access, shards) as targets:
+        return {name: question(target) for name, target in targets.items()}
+
+
+@contextmanager
+def _connected(access: Access, shards: TargetShards) -> Iterator[dict[str, TargetConnection]]:
     targets = connect(access, shards)
     try:
-        return {name: question(target) for name, target in targets.items()}
+        yield targets
     finally:
         disconnect(targets)
 

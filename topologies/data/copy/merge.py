@@ -21,6 +21,7 @@ from topologies.data.copy.target_shards import TargetConnection, TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
+from topologies.modules import search, time_series
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import RawCommand
 from topologies.servers.node_connections import Refused
@@ -37,12 +38,17 @@ Key = tuple[int, bytes]
 
 @dataclass
 class Findings:
-    """The keys of a scratch server by what the stack has of them. `merged` were missing, and were found there after the write."""
+    """The keys of a scratch server by what the stack has of them. `merged` were missing, and were found there after the write.
+
+    `definitions` are the commands for what Search lacks outside the keys, and `notes` say what of that differs.
+    """
 
     identical: int = 0
     missing: list[Key] = field(default_factory=list)
     different: list[Key] = field(default_factory=list)
     merged: list[Key] = field(default_factory=list)
+    definitions: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
 
 
 class Merge:
@@ -94,7 +100,32 @@ class Merge:
                     (after.merged if key in written else after.different).append((database, key))
                 elif kept:
                     after.missing.append((database, key))
+        if time_series.has_time_series(self._session.ask):
+            after.different = list(dict.fromkeys((*after.different, *self._link_series(after.merged))))
         return after
+
+    def _link_series(self, merged: Sequence[Key]) -> Iterator[Key]:
+        """Create the compaction rules whose other end the stack had already; yields the series for which that is refused."""
+        for database, target, keys in self._steps(_in_batches(merged)):
+            for source, *_ in time_series.families_of(self._session.ask, keys):
+                rules = time_series.Links.of(self._session.ask("TS.INFO", source)).rules
+                if time_series.link(_asking(target), source, rules, is_copy=False):
+                    yield database, source
+
+    def add_definitions(self, kept: search.Definitions, findings: Findings, dry_run: bool) -> None:
+        """Add what Search lacks on the primaries, and note it in `findings`."""
+        for name, target in self._targets.items():
+            target.select(0)
+            wanted = search.for_shard(kept, target.ask, lambda word, name=name: self._shards.node_of(word) == name)  # type: ignore[misc]
+            try:
+                commands = (
+                    [*search.missing_commands(wanted, target.ask)] if dry_run else search.add_definitions(wanted, target.ask)
+                )
+            except Refused as error:
+                raise CheckFailed(f"{name} refuses a definition of Search: {error}") from None
+            findings.definitions += [search.shown([b" ".join(command[:2])]) for command in commands]
+            findings.notes += [] if dry_run else search.differences(wanted, target.ask, name)
+        findings.definitions = list(dict.fromkeys(findings.definitions))
 
     def _scan(self) -> Iterator[tuple[int, list[bytes]]]:
         for database in sorted(used_databases(self._session)):

@@ -7,6 +7,8 @@ from contextlib import ExitStack, closing
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
 from topologies.errors import CheckFailed
+from topologies.modules import time_series
+from topologies.modules.known import READ_TYPES
 from topologies.servers.node_connections import Refused
 from topologies.stack.inventory import Inventory
 
@@ -21,6 +23,7 @@ end
 return {step[1], found}
 """
 BATCH_BYTES, MOST_KEYS = 8 << 20, 500
+BY_FILES = "restore a backup into a stack with the same shards, which loads its files as they are"
 VERSION_AND_CHECKSUM = 10
 """Bytes at the end of a DUMP."""
 
@@ -37,17 +40,31 @@ def opaque_keys(session: ScratchConnection) -> Iterator[tuple[int, list[bytes]]]
 
 
 def require_faithful_copies(inventory: Inventory, sources: Sequence[ScratchServer]) -> None:
-    """Copy each opaque key to a server like the stack's. Raises CheckFailed for one that it refuses or changes."""
+    """Copy each opaque key to a server like the stack's. Raises CheckFailed for one that it refuses or changes, and
+    for compaction rules that it cannot keep."""
     with ExitStack() as resources:
         trial: ScratchConnection | None = None
         for source in sources:
             with closing(source.connect(DUMP_SECONDS)) as session:
+                has_series = time_series.has_time_series(session.ask)
                 for _, keys in opaque_keys(session):
                     if trial is None:
                         server = resources.enter_context(scratch_server(inventory.stack, "trial", inventory.engine))
                         trial = resources.enter_context(closing(server.connect(DUMP_SECONDS)))
                     for dumps in _read_dumps(session, keys):
                         _try_copies(session, trial, dumps, inventory.stack)
+                    if has_series and (families := time_series.families_of(session.ask, keys)):
+                        _require_rules_fit(inventory, families, trial)
+
+
+def _require_rules_fit(inventory: Inventory, families: Sequence[time_series.Family], trial: ScratchConnection) -> None:
+    if inventory.topology == "cluster" and (problem := time_series.slot_problem(families)):
+        raise CheckFailed(f"{problem}. Nothing was changed")
+    if not time_series.keeps_rules(trial.ask):
+        raise CheckFailed(
+            f"time series have compaction rules, and the TimeSeries of stack {inventory.stack} leaves those out of DUMP. Nothing "
+            f"was changed; {BY_FILES}"
+        )
 
 
 def _read_dumps(session: ScratchConnection, keys: Sequence[bytes]) -> Iterator[dict[bytes, bytes]]:
@@ -79,10 +96,9 @@ def _try_copies(session: ScratchConnection, trial: ScratchConnection, dumps: dic
                 "in engine.modules, and an engine as new as the source's"
             ) from None
     for (key, dump), copy in zip(dumps.items(), _dump_uncompressed(trial, list(dumps)), strict=True):
-        if not has_same_content(dump, copy or b""):
+        if not has_same_content(dump, copy or b"") and session.ask("TYPE", key) not in (*READ_TYPES, b"none"):
             raise CheckFailed(
-                f"{describe(key)}, which changes it when it is copied with DUMP and RESTORE. Nothing was changed; restore a "
-                "backup into a stack with the same shards, which loads its files as they are"
+                f"{describe(key)}, which changes it when it is copied with DUMP and RESTORE. Nothing was changed; {BY_FILES}"
             )
     trial.ask("FLUSHALL")
 

@@ -1,6 +1,6 @@
 """Refuses new shards while Search indexes exist: indexes are not keys, so moving slots does not copy them."""
 
-from topologies.data.search_indexes import index_names
+from topologies.modules.search import DROP_AND_CREATE, index_names
 from topologies.plan.nodes import Plan
 from topologies.provision.preflight.existing_nodes import ShapeChange
 from topologies.servers.node_connections import Fleet
@@ -11,10 +11,7 @@ def index_problem(fleet: Fleet, plan: Plan, change: ShapeChange) -> str | None:
     if not plan.spec.engine.modules or change.shards is None or plan.spec.shard_count <= change.shards:
         return None
     answers = fleet.each(lambda link: index_names(link.ask)).values()
-    names = sorted({name for answer in answers if isinstance(answer, set) for name in answer})
+    names = sorted({str(name) for answer in answers if isinstance(answer, set) for name in answer})
     if not names:
         return None
-    return (
-        f"a new shard would lack the Search indexes {', '.join(names)}, so searches would miss its keys; drop them with "
-        "FT.DROPINDEX, which keeps the documents, add the shard, and create them again"
-    )
+    return f"a new shard would lack the Search indexes {', '.join(names)}, so searches would miss its keys; {DROP_AND_CREATE}"
