@@ -34,6 +34,7 @@ class Remedy(Enum):
     RECOVER = "recover"
     ROTATE = "rotate"
     HEAL_DRILL = "drill heal"
+    ROLLING_RESTART = "drill run rolling-restart"
     PULUMI = "pulumi"
     CLI = "cli"
 

@@ -35,6 +35,7 @@ from topologies.converge.leaving_nodes import (
 from topologies.converge.logins import restore_logins_and_addresses
 from topologies.converge.lost_data import DataLost, refuse_lost_data, start_empty
 from topologies.converge.parameters import apply_parameters
+from topologies.converge.restart import restart_in_place
 from topologies.converge.silent_nodes import SilentNodes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
@@ -43,8 +44,10 @@ from topologies.plural import plural
 from topologies.progress import Report
 from topologies.reshard.description import consequences, headline, move_lines, outcome
 from topologies.reshard.key_mover import Progress
+from topologies.reshard.module_state import RESTART_REASON, without_rule_dumps
 from topologies.reshard.move_slots import abort, carry_out
 from topologies.reshard.proposal import Proposal, Unfinished, propose
+from topologies.servers.hidden_keys import await_trim
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
 from topologies.servers.timeouts import LEAVING_TIMEOUTS
@@ -184,8 +187,8 @@ def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, r
                 switchover(whole, to=new, takeover=old in found.unsynced)
             reach_shape(fleet, whole, report, gone=dismissed)
         elif found.drained or (rebalance and not _is_formed_for_restore(observation)):
-            _move_slots(whole, without_slots(observation, found, change.leaving), report)
-            rebalance = False
+            if _move_slots(fleet, whole, without_slots(observation, found, change.leaving), report):
+                rebalance = False
         elif found.reassigned:
             _reassign_replicas(fleet, whole, observation, found, report)
         else:
@@ -209,26 +212,33 @@ def _reassign_replicas(fleet: Fleet, whole: Access, observation: Observation, fo
     reach_shape(fleet, whole, report)
 
 
-def _move_slots(access: Access, drained: Collection[str], report: Report) -> None:
-    """Give equal shares of slots to the primaries that stay, and none to the drained ones."""
+def _move_slots(fleet: Fleet, access: Access, drained: Collection[str], report: Report) -> bool:
+    """Give equal shares of slots to the primaries that stay, and none to the drained ones.
+
+    Returns False when nodes had to restart first. That changes roles, so the caller has to look again.
+    """
     proposal = _proposal(access, drained, report)
     if not proposal.moves:
-        return
+        return True
+    if proposal.to_restart and not proposal.problems:
+        restart_in_place(access, fleet, dict.fromkeys(without_rule_dumps(access), (RESTART_REASON,)), report)
+        return False
     for line in (headline(proposal), *move_lines(proposal), *consequences(proposal)):
         report(line)
     done = carry_out(access, proposal, report=report, watch=_progress(report))
     report(outcome(done))
+    return True
 
 
 def _proposal(access: Access, drained: Collection[str], report: Report) -> Proposal:
     """Plan the slot moves. An interrupted reshard is aborted first, because its goal may be outdated."""
     weights = dict.fromkeys(drained, 0.0)
     try:
-        return propose(access, weights)
+        return propose(access, weights, may_restart=True)
     except Unfinished as error:
         report(str(error).split(". ", maxsplit=1)[0] + "; slots in mid-move are finished first")
     abort(access, report=report)
-    return propose(access, weights)
+    return propose(access, weights, may_restart=True)
 
 
 def _progress(report: Report) -> Callable[[Progress], None]:
@@ -250,6 +260,9 @@ def _progress(report: Report) -> Callable[[Progress], None]:
 
 def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[NodeEntry], report: Report) -> None:
     """Make the remaining nodes forget the leaving ones, once those own no slots."""
+    for state in look(fleet, whole.inventory).answering:
+        if state.is_primary and state.keys and any(node.name == state.name for node in leaving):
+            await_trim(fleet.links[state.name])
     wait = Wait(f"{_names(leaving)} to leave", FORGET_SECONDS, POLL_SECONDS)
     while True:
         observation = look(fleet, whole.inventory)

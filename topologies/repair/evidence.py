@@ -94,6 +94,7 @@ def _count_keys(access: Access, name: str) -> dict[int, int]:
     """Keys by slot of a primary, whether it owns the slot or not."""
     link = KeyLink(access, access.inventory.node(name))
     try:
-        return count_keys(link, range(SLOT_COUNT)) | count_hidden_keys(link)
+        hidden = count_hidden_keys(link)  # first, because it waits for keys that the server is about to delete
+        return count_keys(link, range(SLOT_COUNT)) | hidden
     finally:
         link.close()

@@ -49,3 +49,6 @@ def consequences(proposal: Proposal) -> Iterator[str]:
         yield f"{name} will use about {format_bytes(used)} of {limit}"
     for key in proposal.large_keys:
         yield f"{large_keys.describe(key)}, blocks its node for about {large_keys.blocking_seconds(key):.1f} s while it moves"
+    if proposal.to_restart and not proposal.problems:
+        yield "the nodes restart first, one at a time, so that time series keep their compaction rules"
+    yield from proposal.notes

@@ -19,6 +19,7 @@ from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.problem_types import shorten
 from topologies.health.slots import ClusterSlots
+from topologies.modules.time_series import has_time_series
 from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.reshard.former_migration import forget_former_migration, harmless_slot
@@ -26,6 +27,7 @@ from topologies.reshard.journal import Journal
 from topologies.reshard.keys_in_flight import InFlight, await_replicated, copies_in, gone_from, read_command, replication_id_of
 from topologies.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
 from topologies.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command, take_burst
+from topologies.reshard.module_state import with_whole_families
 from topologies.reshard.slot_groups import GROUP_KEYS, alternate_targets, groups_of
 from topologies.reshard.slot_link import SlotLink
 from topologies.reshard.slot_ownership import assign
@@ -96,6 +98,7 @@ class KeyMover:
         self._throttles: dict[str, SourceThrottle] = {}
         self._receiving: dict[str, threading.Semaphore] = {}
         self._waits = ClientWaits(limits)
+        self._has_series: bool | None = None
         self._suspects: set[str] = set()
         self._moving: set[int] = set()
         self._absent_replicas: set[str] = set()
@@ -196,7 +199,12 @@ class KeyMover:
         with self._throttles[group.source].turn:
             batches = list_keys(source, group.slots, GROUP_KEYS)
         self._check_large_keys(source, batches)
-        return batches
+        if batches and self._has_series is None:
+            self._has_series = has_time_series(source.ask)
+        if not self._has_series:
+            return batches
+        with self._throttles[group.source].turn:
+            return with_whole_families(source, batches)
 
     def _check_large_keys(self, source: KeyLink, batches: Sequence[KeyBatch]) -> None:
         """Announce keys that will block their node. Raises Unreachable to force a replan if one outgrew the node timeout."""

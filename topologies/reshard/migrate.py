@@ -45,7 +45,7 @@ def _take_batch(waiting: deque[KeyBatch], seconds: float) -> KeyBatch:
     """The first batch, or the first of the equal parts into which it must be cut to take `seconds`."""
     batch = waiting.popleft()
     parts = min(math.ceil(estimated_seconds(batch) / seconds), len(batch.keys) // LEAST_KEYS)
-    if parts <= 1:
+    if parts <= 1 or batch.is_whole:
         return batch
     count, size = len(batch.keys) // parts, batch.size_bytes // parts
     waiting.appendleft(replace(batch, keys=batch.keys[count:], size_bytes=batch.size_bytes - size))

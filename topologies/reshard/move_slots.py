@@ -29,6 +29,7 @@ from topologies.reshard.readiness import refusing_targets
 from topologies.reshard.slot_contents import find_large_keys
 from topologies.reshard.slot_plan import Move, moves_to, total
 from topologies.reshard.throttle import Limits
+from topologies.servers.hidden_keys import await_trim
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import pairs
 from topologies.servers.slot_keys import LargeKey, Size
@@ -63,7 +64,7 @@ def carry_out(
 ) -> MoveResult:
     """Do what was proposed. Raises CheckFailed for a plan with problems, Busy while another process moves slots."""
     if proposal.problems:
-        raise CheckFailed("\n".join(("this plan cannot be carried out:", *(f"  - {line}" for line in proposal.problems))))
+        raise CheckFailed(joined("\n  - ", ("this plan cannot be carried out:", *proposal.problems)))
     placement = {slot: move.target for move in proposal.moves for slot in move.slots}
     origin = {slot: proposal.owners[slot] for slot in placement}
     with _running(access, limits, report, watch) as run:
@@ -201,6 +202,8 @@ class _Run:
         cluster = self._settle()
         if (supported := supported_method(self.fleet, cluster)) != "keys":
             atomic_migration.wait_until_idle(self.fleet, supported, cluster.primaries, self._keep_lock)
+            for name in cluster.primaries if supported == "redis" else ():
+                await_trim(self.fleet.links[name], self._keep_lock)
             cluster = self._settle()
         return cluster, "keys" if is_by_keys else choose_method(self.fleet, cluster)
 

@@ -14,6 +14,7 @@ from topologies.reshard import large_keys
 from topologies.reshard.cost import Headroom, estimated_seconds, memory_problems
 from topologies.reshard.journal import Journal
 from topologies.reshard.method import Method, choose_method, method_for
+from topologies.reshard.module_state import index_problems, unchecked_modules, would_lose_rules
 from topologies.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
 from topologies.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
 from topologies.reshard.throttle import Limits
@@ -28,7 +29,8 @@ class Unfinished(CheckFailed):
 
 @dataclass(frozen=True)
 class Proposal:
-    """What would be done. `problems` forbid it; `seconds` is an estimate."""
+    """What would be done. `problems` forbid it; `seconds` is an estimate. `to_restart` are sources that would lose compaction
+    rules until they have restarted."""
 
     goal: str
     method: Method
@@ -39,6 +41,8 @@ class Proposal:
     memory: Mapping[str, Headroom]
     seconds: float
     problems: tuple[str, ...]
+    to_restart: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
 
     @property
     def total(self) -> Size:
@@ -110,12 +114,13 @@ def propose(
     method: Method | None = None,
     joining: Mapping[str, Headroom] | None = None,
     limits: Limits | None = None,
+    may_restart: bool = False,
 ) -> Proposal:
     """The plan for a goal; nothing is changed.
 
     `placement` (slot to primary) takes the place of weights. `joining` are primaries that do not exist yet, with the memory that
-    they use from the start: a preview of new shards, which cannot be carried out before they are there. Raises Unfinished while a
-    move is under way or slots are half moved.
+    they use from the start: a preview of new shards, which cannot be carried out before they are there. A caller that
+    `may_restart` restarts the nodes `to_restart` itself. Raises Unfinished while a move is under way or slots are half moved.
     """
     inventory, limits = access.inventory, limits or Limits()
     with Fleet(access, inventory.data_nodes) as fleet:
@@ -135,6 +140,7 @@ def propose(
     chosen = method_for(chosen, moving, sizes)
     large = find_large_keys(access, cluster, moving) if chosen == "keys" else ()
     memory = memory_headroom(cluster) | dict(joining or {})
+    to_restart = would_lose_rules(access, moves)
     return Proposal(
         goal=goal,
         method=chosen,
@@ -144,7 +150,22 @@ def propose(
         large_keys=large,
         memory=memory,
         seconds=estimated_seconds(moves, sizes, chosen, limits.bytes_per_second),
-        problems=(*memory_problems(moves, sizes, memory, large), *large_keys.problems(large)),
+        problems=(
+            *memory_problems(moves, sizes, memory, large),
+            *large_keys.problems(large),
+            *index_problems(access, moves, joining or ()),
+            *([_restart_first(to_restart, inventory.stack)] if to_restart and not may_restart else []),
+        ),
+        to_restart=tuple(to_restart),
+        notes=tuple(unchecked_modules(access, moves)),
+    )
+
+
+def _restart_first(nodes: Collection[str], stack: str) -> str:
+    return advised(
+        f"time series would lose their compaction rules, because an earlier release has started {', '.join(nodes)}",
+        Remedy.UP(stack),
+        Remedy.ROLLING_RESTART(stack, when="after that"),
     )
 
 

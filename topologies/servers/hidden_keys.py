@@ -1,12 +1,21 @@
 """Keys that a primary holds in slots which it neither owns nor imports.
 
 A Redis with atomic slot migration hides them from every command but DBSIZE and INFO. Its clusters have only database 0.
+After such a migration, it *trims* the keys that it has given away: at once, or gradually while a client has tracking on or a
+module listens, as current Search and TimeSeries do.
 """
 
-from topologies.servers.key_connection import KeyLink, RawCommand, worked
-from topologies.servers.replies import SLOT_COUNT, cluster_nodes, slots_in
-from topologies.servers.slot_keys import COUNTED_SLOTS
+from collections.abc import Callable
+from typing import Any
 
+from topologies.errors import Undetermined
+from topologies.servers.key_connection import KeyLink, RawCommand, worked
+from topologies.servers.node_connections import Link
+from topologies.servers.replies import SLOT_COUNT, cluster_nodes, info_fields, slots_in
+from topologies.servers.slot_keys import COUNTED_SLOTS
+from topologies.waiting import Wait
+
+TRIM_SECONDS = 60.0
 HIDDEN = f"""
 local hidden = redis.call('DBSIZE')
 for slot = 0, {SLOT_COUNT - 1} do hidden = hidden - redis.call('CLUSTER', 'COUNTKEYSINSLOT', slot) end
@@ -14,8 +23,26 @@ return hidden
 """
 
 
+def await_trim(link: Link, meanwhile: Callable[[], None] = lambda: None) -> None:
+    """Wait while a server deletes keys of slots that it has given away. Raises Undetermined when that makes no progress."""
+    wait, last = Wait(f"{link.node.name} to delete the keys that it has given away", TRIM_SECONDS), None
+    while True:
+        answer: Any = link.ask("CLUSTER", "INFO")
+        fields = info_fields(answer.decode() if isinstance(answer, bytes) else answer)
+        trim = {name: value for name, value in fields.items() if "active_trim" in name}
+        if trim.get("cluster_slot_migration_active_trim_running", "0") == "0":
+            return
+        if trim != last:
+            wait.restart()
+        last = trim
+        meanwhile()
+        if not wait.pause("it deletes none, as during a pause of writes"):
+            raise Undetermined(wait.timeout_message)
+
+
 def count_hidden_keys(link: KeyLink) -> dict[int, int]:
     """Count hidden keys by slot. Each slot is marked as importing within a transaction, so clients never see the mark."""
+    await_trim(link)
     if not worked(link.raw([("EVAL", HIDDEN, 0)])[0]):
         return {}
     nodes = cluster_nodes(worked(link.raw([("CLUSTER", "NODES")])[0]).decode())

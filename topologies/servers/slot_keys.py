@@ -161,12 +161,13 @@ class Size:
 
 @dataclass(frozen=True)
 class KeyBatch:
-    """Keys of one slot in one database; `size_bytes` is what they take in memory."""
+    """Keys of one slot in one database; `size_bytes` is what they take in memory. With `is_whole`, they move together."""
 
     slot: int
     database: int
     size_bytes: int
     keys: tuple[bytes, ...]
+    is_whole: bool = False
 
 
 @dataclass(frozen=True)

@@ -144,7 +144,7 @@ def test_keys_that_come_to_an_empty_slot_before_it_is_marked_are_moved(monkeypat
     monkeypatch.setattr(module, "list_keys", lambda *_: list(there))
     monkeypatch.setattr(rig.mover, "_migrate", carry)
     monkeypatch.setattr(rig.notes, "add_half_moved", lambda _group: 1, raising=False)
-    link: Any = SimpleNamespace(ensure_ours=lambda: None, set_slots=mark)
+    link: Any = SimpleNamespace(ensure_ours=lambda: None, set_slots=mark, ask=lambda *_: b"")
     assert (
         rig.mover._move(
             dict.fromkeys(("node-1-1", "node-2-1", "node-2-2"), link), Move("node-1-1", "node-2-1", (7,)), half_moved=True

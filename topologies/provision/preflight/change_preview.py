@@ -187,7 +187,7 @@ def _slot_moves(
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Which slots would move, and what prevents it."""
     try:
-        proposal = propose(access, dict.fromkeys(drained, 0.0), joining=joining)
+        proposal = propose(access, dict.fromkeys(drained, 0.0), joining=joining, may_restart=True)
     except Unfinished as error:
         return (f"{error}. `up` does that too, before it moves anything else",), ()
     except (CheckFailed, Unreachable) as error:
