@@ -13,7 +13,7 @@ import ssl
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Annotated, get_args
@@ -39,6 +39,7 @@ from topologies.migration.copy_and_follow import copy_source, foresee_stack_prob
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
 from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
 from topologies.migration.kept_password import password_notes, with_kept_password
+from topologies.migration.module_obstacles import TargetModules
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
 from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
@@ -149,9 +150,10 @@ def plan(
             path.write_text(fitting.text, encoding="utf-8")
             console.print(f"wrote {path}:")
         sys.stdout.write(fitting.text)
-    for note in (*notes, *foresee_detours(found, facts)):
+    modules = target_modules(target, spec)
+    for note in (*notes, *foresee_detours(found, facts, modules)):
         console.print(f"- {note}", style="yellow")
-    if refusals := [*foresee_refusals(found, facts, spec)]:
+    if refusals := [*foresee_refusals(found, facts, spec, modules)]:
         raise CheckFailed("\n  - ".join(("`run` would refuse this source:", *refusals)))
     if stack:
         console.print(
@@ -179,6 +181,16 @@ def with_present_version(stack: Stack) -> Spec:
     except ToolkitError:
         version = spec.engine.versions[0]
     return spec.model_copy(update={"engine": spec.engine.with_fields(version=version)})
+
+
+def target_modules(stack: Stack | None, spec: Spec) -> TargetModules:
+    """The modules of a running stack, else those that its spec will give it."""
+    if stack:
+        with suppress(ToolkitError):  # it is not deployed, or `stack_problems` says what is wrong with it
+            servers = stack_as_source(stack.access())
+            return TargetModules.running(servers, read_facts(servers))
+    engine = spec.engine.with_fields(version=spec.engine.versions[0])
+    return TargetModules.declared(engine, spec.topology == "cluster")
 
 
 def stack_problems(source: Source, stack: Stack) -> list[str]:
@@ -283,7 +295,8 @@ def abandon_command(stack: ToOption) -> None:
 
 def show(done: Switch | None, result: str, as_json: bool) -> None:
     if as_json:
-        print_json({name: round(value, 4) for name, value in asdict(done).items()} if done else {"seconds": None})
+        fields = asdict(done) if done else {"seconds": None}
+        print_json({name: round(value, 4) if isinstance(value, float) else value for name, value in fields.items()})
     elif done is None:
         make_console().print(f"{result}: an earlier run had moved the writes already")
     else:
@@ -292,6 +305,7 @@ def show(done: Switch | None, result: str, as_json: bool) -> None:
             f"{done.reached * 1000:,.0f} ms, and were compared after {done.compared * 1000:,.0f} ms\n"
             f"nothing was lost: {done.keys:,} keys were the same on both sides, and so were the {done.last_keys:,} that changed "
             f"until writes paused\n{not_compared(done.keys_left_out, done.fields_left_out)}"
+            + "".join(f"\n{note}" for note in done.notes)
         )
 
 

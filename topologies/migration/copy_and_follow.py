@@ -1,6 +1,6 @@
 """Copies a running source into a stack and keeps it up to date, until the cut-over."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from contextlib import ExitStack, contextmanager
 
 from topologies.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
@@ -30,6 +30,7 @@ from topologies.migration.source_flows import Flows, Status, Watch
 from topologies.migration.source_server import SourceConnection
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import stack_as_source, stack_as_target
+from topologies.modules.search import index_names, shown
 from topologies.next_steps import Remedy, advised
 from topologies.progress import Report
 from topologies.servers.capacity import read_capacity
@@ -76,6 +77,8 @@ def copy_source(
                     require_limits(access, say)
                     if flows.mirror:
                         flows.mirror.settle()  # raises when it could not follow the source until now
+                    for note in flows.module_notes(source):
+                        say(note)
                     return flows.status("in sync"), compared
                 except (StartAgain, TargetMoved) as error:
                     if beginning == MOST_BEGINNINGS:
@@ -174,6 +177,8 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
         require_empty(access, _present_targets(access, say))
     relays, mirror = _connect(source, access, say, report)
     require_room(access, _present_targets(access, say), [relay.server for relay in relays])
+    if mirror and (uncopied := mirror.uncopied_indexes):
+        _require_indexes(access, _present_targets(access, say), uncopied)
     require_faithful_copies(access.inventory, [relay.server for relay in relays if relay.has_modules()])
     say(f"closing stack {stack} to applications, and emptying it")
 
@@ -192,6 +197,19 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
     flows = Flows(relays, stack_as_target(access), say, report, mirror)
     flows.open()
     return flows
+
+
+def _require_indexes(access: Access, shards: TargetShards, names: Set[bytes]) -> None:
+    targets = connect(access, shards)
+    try:
+        missing = {name for target in targets.values() for name in names - index_names(target.ask)}
+    finally:
+        disconnect(targets)
+    if missing:
+        raise CheckFailed(
+            f"the source does not tell enough about the Search indexes {shown(missing)} to copy them. Nothing was changed; "
+            f"create them with FT.CREATE on every primary of stack {access.inventory.stack}, then run the command again"
+        )
 
 
 def require_limits(access: Access, say: Report, coming_bytes: int = 0) -> None:

@@ -60,6 +60,8 @@ class Switch:
     keys_left_out: int = 0
     fields_left_out: int = 0
     """Upper bounds on the keys and hash fields that were copied but not compared, because they were about to expire."""
+    notes: tuple[str, ...] = ()
+    """What of the data of modules was not checked, or differs."""
 
 
 @dataclass(frozen=True)
@@ -68,6 +70,7 @@ class Steps:
 
     refuse_writes: Callable[[], None]
     open_target: Callable[[], None]
+    before_pause: Callable[[], None] = lambda: None
 
 
 @dataclass(frozen=True)
@@ -102,6 +105,13 @@ def cut_over(access: Access, are_stopped: bool, say: Report, report: Watch) -> S
             refused = record.with_writers(writes.read_writers()) if record.users else record.with_users(writes.read_users())
             containers, nodes = Containers(access.inventory), access.inventory.data_nodes
 
+            is_restricted = False
+
+            def restrict() -> None:
+                nonlocal is_restricted
+                is_restricted = True  # first, because a reply may get lost
+                is_restricted = writes.refuse_unpausable()
+
             @contextmanager
             def prepare() -> Iterator[Steps]:
                 _require_same_shards(source, present_source(source, source.login))
@@ -122,11 +132,13 @@ def cut_over(access: Access, are_stopped: bool, say: Report, report: Watch) -> S
                         except ToolkitError:  # a replica has taken over since then
                             mark_running_nodes(access, [access.inventory.node(name) for name in flows.shards], None)
 
-                    yield Steps(writes.refuse, open_target)
+                    yield Steps(writes.refuse, open_target, restrict)
 
             def undo() -> None:
-                write_record(stack, record)
                 close_next_starts(containers, nodes, record.source.name)
+                if is_restricted:
+                    writes.allow(refused.users)
+                write_record(stack, record)
 
             result = _switch(flows, record.source, writes, Turn(prepare, undo), say)
             for replica in () if are_stopped else writes.left_out(record.source):
@@ -299,10 +311,12 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
     flows.compare()
     if flows.mirror:
         flows.mirror.require_notifications()
+    notes = flows.module_notes(source)
     with ExitStack() as resources:
         try:
             steps = resources.enter_context(turn.prepare())
             compared_keys = flows.compare(until_few=True).keys
+            steps.before_pause()
             say("writes pause")
             began = time.monotonic()
             writes.pause()
@@ -328,7 +342,7 @@ def _switch(flows: Flows, source: Source, writes: SourceWrites, turn: Turn, say:
         seconds = time.monotonic() - began
         writes.resume()
         writes.disconnect_clients(say)
-        return Switch(seconds, reached, compared, compared_keys, last_keys, *left_out)
+        return Switch(seconds, reached, compared, compared_keys, last_keys, *left_out, notes)
 
 
 def _require_record(stack: str) -> Record:

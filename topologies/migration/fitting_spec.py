@@ -7,9 +7,10 @@ from typing import Any
 import yaml
 
 from topologies.byte_sizes import MIB, write_bytes
-from topologies.migration.obstacles import BUNDLED_MODULES
+from topologies.migration.module_obstacles import entry_like_source
 from topologies.migration.source import no_return_to
-from topologies.migration.source_facts import OFTEN_DISABLED, VECTOR_SETS, SourceFacts
+from topologies.migration.source_facts import OFTEN_DISABLED, SourceFacts
+from topologies.modules.known import BUNDLED, KNOWN
 from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.acl_syntax import allowed_commands, read_rules
 from topologies.spec.engine_versions import (
@@ -20,6 +21,7 @@ from topologies.spec.engine_versions import (
     version_key,
     version_notes,
 )
+from topologies.spec.fields.engine import ALL_MODULES
 from topologies.spec.fields.stack import ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
 from topologies.spec.server_commands import command_categories
@@ -64,6 +66,8 @@ def fitting_spec(facts: SourceFacts, topology: str | None = None) -> FittingSpec
     if topology == facts.topology and facts.replicas:
         data["replicas"] = min(4, facts.replicas)
     data["engine"] = _engine(facts)
+    if entries := [entry for module in KNOWN if (entry := entry_like_source(module, facts)) != module.short_name]:
+        data["engine"] |= {"modules": [ALL_MODULES, *entries]}
     total = int(facts.config.get("maxmemory") or 0) * facts.shards or facts.data_bytes * ROOM
     full = facts.data_bytes // shards + (0 if topology == "standalone" else ReplicationSpec().backlog)  # it counts as used memory
     each = max(SMALLEST_BYTES, -(-max(total // shards, full) // MIB) * MIB)
@@ -91,11 +95,13 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
             f"the source has {own}, and the stack the older {target}: newer commands and types are missing there. To keep them, "
             f'set engine.version to "{_engine(facts).get("version", own.version)}"'
         )
-    for name in sorted(facts.modules - {VECTOR_SETS}):
-        where = "the official images of Redis 8 and valkey-bundle load it" if name in BUNDLED_MODULES else "name an image with it"
-        yield f"the source has the module {name}, which the stack needs for its keys and commands: {where}; see engine.modules"
-    if "search" in facts.modules:
-        yield "Search indexes are not copied: create them with FT.CREATE on every primary of the stack before `run`"
+    if bundled := sorted(facts.module_versions.keys() & BUNDLED):
+        yield (
+            f"the source has the modules {', '.join(bundled)}, which the stack needs for their keys and commands: the official "
+            "images of Redis 8 and valkey-bundle load them; see engine.modules"
+        )
+    for name in sorted(facts.module_versions.keys() - BUNDLED):
+        yield f"the source has the module {name}: if applications use it, name an image with it; see engine.modules"
     used = {name: count for name, count in facts.calls.items() if name in SEVERAL_KEYS}
     if spec.topology == "cluster" and facts.topology != "cluster" and used:
         listed = ", ".join(f"{name.upper()} ({count:,})" for name, count in sorted(used.items(), key=lambda one: -one[1])[:8])
@@ -107,6 +113,8 @@ def unfit(facts: SourceFacts, spec: Spec) -> Iterator[str]:
         yield "applications need a cluster client, for example redis.cluster.RedisCluster"
     if problem := no_return_to(facts.engine, facts.version):
         yield f"after the cut-over {problem}"
+    elif facts.module_versions and not reads_data_of(own, target):
+        yield f"after the cut-over, `back` refuses while the stack has keys of modules: {own} cannot read those of {target}"
     yield from _no_longer_disabled(facts, spec)
     if facts.scripts:
         yield f"the {facts.scripts:,} cached Lua scripts do not move: applications must load them again when they get NOSCRIPT"

@@ -3,13 +3,14 @@
 The mirror is a local server that the rest of the migration uses as its source. Changes arrive as keyspace notifications, which
 are not redelivered, so a broken connection means reading everything again.
 
-Some changes send no notification, and `settle` finds them. It rereads consumer groups, vector sets and functions. It detects new
-vector sets, new module keys and changes of whole databases by command call counts.
+Some changes send no notification, and `settle` finds them. It rereads consumer groups, vector sets, functions and Search indexes.
+It detects new vector sets, new module keys and changes of whole databases by command call counts.
 """
 
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 
@@ -19,6 +20,7 @@ from redis.crc import key_slot
 from topologies.data.copy.snapshot_requirements import server_fields
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.migration.module_obstacles import ask_each
 from topologies.migration.notifications import PROBE, Events, require_notifications
 from topologies.migration.obstacles import require_no_functions
 from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, find_relays, start_relays
@@ -26,6 +28,8 @@ from topologies.migration.source import Source
 from topologies.migration.source_facts import count_calls
 from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client
 from topologies.migration.stream_commands import Key, by_database
+from topologies.modules import search, time_series
+from topologies.modules.known import NOTIFYING
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 from topologies.stack.inventory import Engine
@@ -33,8 +37,6 @@ from topologies.waiting import Wait
 
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""
-REPORTING_MODULES = ("json.", "ts.")
-"""Modules that send keyspace notifications. Others, such as Bloom, are assumed not to."""
 NO_WRITES = frozenset({b"expired", b"hexpired", b"evicted", b"keymiss"})
 """Events that come without a write of an application. After `hexpired`, `del` says that no field was left."""
 REPORTED_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash"})
@@ -50,7 +52,8 @@ SETTLE_SECONDS = 60.0
 class KeyFollower:
     """Copies the keys of one server to the mirror, in a thread of its own: all of them, and then those that change."""
 
-    def __init__(self, server: SourceServer, login: Login, mirror: Relay, knows_times: bool) -> None:
+    def __init__(self, server: SourceServer, login: Login, mirror: Relay, knows_times: bool, copies_indexes: bool = True) -> None:
+        self._copies_indexes = copies_indexes
         self._name, self._slots = str(server), frozenset(slots_in(server.slots))
         self._expiry = "PEXPIRETIME" if knows_times else "PTTL"
         self._options = ("REPLACE", "ABSTTL") if knows_times else ("REPLACE",)
@@ -61,6 +64,9 @@ class KeyFollower:
         self._silent: dict[Key, bytes] = {}
         """Checksums of the mirrored keys that can change without a notification. Expiry changes are always notified."""
         self._functions = b""
+        self._indexes: search.Definitions | None = None
+        self.uncopied_indexes: set[bytes] = set()
+        """Those that the source does not describe well enough to create them."""
         self._most_keys = MOST_KEYS
         self._stop, self._marks, self._seen = threading.Event(), 0, 0
         self._problem: Exception | None = None
@@ -106,6 +112,7 @@ class KeyFollower:
         try:
             events = Events(self._client)
             calls, reading = self._calls(), self._read_all()
+            self._copy_indexes()
             asked = answered = 0
             is_busy = True
             while not self._stop.is_set():
@@ -116,6 +123,7 @@ class KeyFollower:
                         self._writes += 1
                     self._changed |= dict.fromkeys(self._silent)
                     self._copy_functions()
+                    self._copy_indexes()
                     events.ping()
                     asked = mark
                 answered = asked if self._receive(events, 0 if is_busy else WAIT_SECONDS) else answered
@@ -132,7 +140,7 @@ class KeyFollower:
     def _calls(self) -> list[int]:
         """The call counts of write commands that send no notification."""
         calls = count_calls(info_fields(bytes(self._source.ask("INFO", "commandstats")).decode()))
-        of_modules = sorted(name for name in calls if "." in name and not name.startswith(REPORTING_MODULES))
+        of_modules = sorted(name for name in calls if "." in name and not name.startswith(NOTIFYING))
         return [calls.get(name, 0) for name in (*NOT_REPORTED, *filter(self._may_write, of_modules))]
 
     def _may_write(self, command: str) -> bool:
@@ -189,7 +197,7 @@ class KeyFollower:
         questions = [command for name in names for command in ((self._expiry, name), ("TYPE", name), ("DUMP", name))]
         replies = _ask(self._source, database, questions)
         commands: list[tuple[Any, ...]] = []
-        size = 1
+        size, series = 1, []
         for name, expiry, kind, value in zip(names, replies[::3], replies[1::3], replies[2::3], strict=True):
             size += len(value or b"")
             known = self._silent.pop((database, name), None)
@@ -198,11 +206,44 @@ class KeyFollower:
                 if value[CHECKSUM] == known:
                     continue
                 self._writes += known is not None
+            if kind == time_series.TYPE:
+                series.append(name)
             commands.append(
                 ("DEL", name) if value is None else ("RESTORE", name, max(0, expiry), value, *self._options)
             )  # fmt: skip
         _ask(self._mirror, database, commands)
+        self._link(series)
         self._most_keys = max(1, min(MOST_KEYS, 2 * self._most_keys, len(names) * BATCH_BYTES // size))
+
+    def _link(self, series: Sequence[bytes]) -> None:
+        """Create the compaction rules from and to series that were just copied: a DUMP of the source does not have them."""
+        links = self._read_links(series)
+        links |= self._read_links([*{one.source for one in links.values() if one.source} - links.keys()])
+        for name, one in links.items():
+            if one.rules:  # a destination that is not here yet is linked when it comes
+                time_series.link(self._mirror.ask, name, one.rules, is_copy=True)
+
+    def _read_links(self, series: Sequence[bytes]) -> dict[bytes, time_series.Links]:
+        infos = ask_each(self._source, [("TS.INFO", name) for name in series])
+        return {name: time_series.Links.of(info) for name, info in zip(series, infos, strict=True) if info}
+
+    def _copy_indexes(self) -> None:
+        """Every shard of a source has the same, so one follower does it."""
+        if not (self._copies_indexes and search.has_search(self._mirror.ask)):
+            return
+        wanted = search.read_indexes(self._source.ask)
+        if wanted == self._indexes:
+            return
+        self._writes += self._indexes is not None
+        self._indexes, self.uncopied_indexes = wanted, set()
+        self._mirror.ask("SELECT", 0)
+        for name, index in search.read_indexes(self._mirror.ask).indexes.items():
+            if name not in wanted.indexes or wanted.indexes[name].schema != index.schema:
+                self._mirror.ask("FT.DROPINDEX", name)
+        for name, index in wanted.indexes.items():
+            with suppress(Refused):  # it is missing then
+                search.add_definitions(search.Definitions({name: index}), self._mirror.ask)
+        self.uncopied_indexes = wanted.indexes.keys() - search.index_names(self._mirror.ask)
 
     def _copy_functions(self) -> None:
         try:
@@ -244,12 +285,18 @@ class Mirror:
         knows_times = followed.version_number >= (7, 0)  # before that, expiries are off by the milliseconds that reading takes
         place = SourceServer(LOOPBACK, server.address[1], databases=databases)
         self.source = Source("standalone", followed.engine, followed.version, (place,), Login("", server.password))
-        self._followers = [KeyFollower(one, followed.login, server, knows_times) for one in followed.primaries]
+        self._followers = [
+            KeyFollower(one, followed.login, server, knows_times, one == followed.primaries[0]) for one in followed.primaries
+        ]
 
     @property
     def written(self) -> int:
         """The number of application writes between the start of mirroring and the last `settle`."""
         return sum(follower.written for follower in self._followers)
+
+    @property
+    def uncopied_indexes(self) -> set[bytes]:
+        return self._followers[0].uncopied_indexes
 
     def require_notifications(self) -> None:
         """Raises CheckFailed when the source has stopped reporting its changes."""

@@ -1,7 +1,7 @@
 """Checks whether a source's data can be migrated. `run` and `back` check before any change, and `plan` reports the same."""
 
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing
 from itertools import islice
 from typing import Any
@@ -10,9 +10,10 @@ from topologies.data.copy.opaque_keys import READABLE_TYPES
 from topologies.data.copy.snapshot_requirements import library_conflict, read_libraries
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
+from topologies.migration.module_obstacles import TargetModules, entry_like_source, module_notes, other_settings, state_obstacles
 from topologies.migration.notifications import require_notifications
 from topologies.migration.source import Source
-from topologies.migration.source_facts import VECTOR_SETS, SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
+from topologies.migration.source_facts import SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
 from topologies.migration.source_server import SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import OLDEST
 from topologies.progress import Report
@@ -24,8 +25,6 @@ from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import database_limit
 
 CORE_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash", b"stream"})
-BUNDLED_MODULES = frozenset({"ReJSON", "search", "timeseries", "bf", "json"})
-"""The modules of the official images, by the names that servers report."""
 SCAN_COUNT = 1000
 CLOCK_TOLERANCE_SECONDS = 1.0
 
@@ -33,14 +32,15 @@ CLOCK_TOLERANCE_SECONDS = 1.0
 def require_no_obstacle(source: Source, engine: str, version: str, target: Source | None = None) -> None:
     """Raises CheckFailed when the source holds something that servers of this engine and version cannot take.
 
-    If the servers of `target` load modules, the relay shows whether those are the right ones, still before any change.
+    Whether the modules of `target` can read the keys is tried later, still before any change.
     """
-    with_modules = target is not None and bool(read_facts(target).modules - {VECTOR_SETS})
-    if found := [*_data_obstacles(source, read_facts(source), release(engine, version), with_modules)]:
+    facts = read_facts(source)
+    modules = TargetModules.running(target, read_facts(target)) if target else TargetModules()
+    if found := [*_data_obstacles(source, facts, release(engine, version), modules)]:
         raise CheckFailed(f"{'; '.join(found)}. Nothing was changed")
 
 
-def _data_obstacles(source: Source, facts: SourceFacts, target: Release, with_modules: bool) -> Iterator[str]:
+def _data_obstacles(source: Source, facts: SourceFacts, target: Release, modules: TargetModules) -> Iterator[str]:
     if facts.expiring_fields and not target.can("field_expiry"):
         yield (
             f"{facts.expiring_fields:,} hashes have fields that expire, which {target} does not have: use Redis 7.4 or "
@@ -49,22 +49,32 @@ def _data_obstacles(source: Source, facts: SourceFacts, target: Release, with_mo
     own = release(facts.engine, facts.version)
     if not reads_data_of(target, own):  # only what pack_as_commands.lua can write
         remedy = f"use a target with {own} or later, or"
-        for server, name, kind in islice(_keys_of_other_types(source, CORE_TYPES), 1):
+        for server, name, kind in islice(_find_keys(source, lambda kind: kind not in CORE_TYPES), 1):
             yield f"key {name} on {server} has the type {kind}, which cannot be copied to {target}: {remedy} delete such keys"
         for server, name in islice(_streams_with_released_entries(source), 1) if own.can("arrays") else ():
             yield f"stream {name} on {server} has entries that XNACK has released, which {target} lacks: {remedy} claim them"
-    elif facts.modules - {VECTOR_SETS} and not with_modules:
-        for server, name, kind in islice(_keys_of_other_types(source, READABLE_TYPES), 1):
+    elif modules.lacks(facts):
+        for server, name, kind in islice(
+            _find_keys(source, lambda kind: not (kind in READABLE_TYPES or modules.can_hold(kind))), 1
+        ):
             yield (
                 f"key {name} on {server} has the type {kind} of a module that the target lacks: name it in engine.modules, or "
                 "delete such keys"
             )
+    for module in other_settings(facts, modules):
+        if any(_find_keys(source, (*module.dumped_types, *module.read_types).__contains__)):
+            yield (
+                f"the source loads {module.short_name} with other arguments than the target, so the same writes would have "
+                f"other results there: put `{entry_like_source(module, facts)}` into engine.modules"
+            )
+    yield from state_obstacles(source, facts, modules)
 
 
-def _keys_of_other_types(source: Source, types: Collection[bytes]) -> Iterator[tuple[SourceServer, str, str]]:
+def _find_keys(source: Source, is_wanted: Callable[[bytes], bool]) -> Iterator[tuple[SourceServer, str, str]]:
+    """The keys of the wanted types, each with its server and type."""
     for server, connection, names in _scan(source):
         for name, kind in zip(names, connection.ask_all([("TYPE", name) for name in names]), strict=True):
-            if kind not in types and kind != b"none":
+            if kind != b"none" and is_wanted(kind):
                 yield server, name.decode(errors="backslashreplace"), kind.decode(errors="backslashreplace")
 
 
@@ -141,25 +151,25 @@ def _read_clock(connection: SourceConnection) -> tuple[float, float]:
 # ---- the plan ---------------------------------------------------------------------------------------------------------------
 
 
-def foresee_refusals(source: Source, facts: SourceFacts, spec: Spec) -> Iterator[str]:
-    """Why `run` would refuse to copy the source into a stack with this spec."""
+def foresee_refusals(source: Source, facts: SourceFacts, spec: Spec, modules: TargetModules) -> Iterator[str]:
+    """Why `run` would refuse to copy the source into a stack with this spec and these modules."""
     yield from size_obstacles(facts, spec)
-    target, declared = release(spec.engine.name, spec.engine.version), spec.engine.modules
-    with_modules = facts.modules - {VECTOR_SETS} <= BUNDLED_MODULES if declared is None else bool(declared)
-    yield from _data_obstacles(source, facts, target, with_modules)
+    yield from _data_obstacles(source, facts, release(spec.engine.name, spec.engine.version), modules)
     yield from _failure(lambda: require_same_time(source))
     yield from _failure(lambda: _require_movable_libraries(source))
     if not _accepts_replica(source):
         yield from _failure(lambda: require_notifications(source))
 
 
-def foresee_detours(source: Source, facts: SourceFacts) -> Iterator[str]:
+def foresee_detours(source: Source, facts: SourceFacts, modules: TargetModules) -> Iterator[str]:
     """Describe the fallbacks and extra steps that this source will need."""
-    if not _accepts_replica(source):
+    is_mirrored = not _accepts_replica(source)
+    if is_mirrored:
         yield "the source accepts no replica from this login, so `run` reads it key by key"
-    elif modules := sorted(facts.modules - {VECTOR_SETS}):
+    elif lacking := modules.lacks(facts):
         for problem in _failure(lambda: require_notifications(source)):
-            yield f"if the stack lacks a module ({', '.join(modules)}) that writes into snapshots, `run` refuses: {problem}"
+            yield f"if a module that the stack lacks ({', '.join(lacking)}) has state in snapshots, `run` refuses: {problem}"
+    yield from module_notes(facts, is_mirrored)
     if "its users" in facts.hidden or source.version_number < OLDEST:
         yield "this login cannot stop writes on the source: stop your applications for the cut-over, and run it with --stopped"
 

@@ -31,11 +31,11 @@ from topologies.hosts.images.node_images import engine_for
 from topologies.hosts.remote_engine import require_local_engine
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
-from topologies.migration.source_facts import VECTOR_SETS
 from topologies.migration.source_server import Login, SourceServer
+from topologies.modules.known import loaded_modules
 from topologies.next_steps import Remedy
 from topologies.security.certificate_authority import issue, new_authority
-from topologies.servers.replies import info_fields, module_names
+from topologies.servers.replies import info_fields
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Engine
 from topologies.waiting import Wait, wait_until
@@ -125,9 +125,7 @@ class Relay:
         return self.server.connect()
 
     def has_modules(self) -> bool:
-        """Whether it has loaded modules other than the one for vector sets, which is part of Redis 8."""
-        answer = self.server.ask_once(lambda connection: connection.ask("INFO", "modules"))
-        return bool(module_names(bytes(answer).decode(errors="replace")) - {VECTOR_SETS})
+        return bool(self.server.ask_once(lambda connection: loaded_modules(connection.ask)))
 
     def await_copy(self, report: Callable[[int, int], None]) -> None:
         """Wait until the relay is in sync. `report` gets the received and the total bytes.

@@ -7,15 +7,16 @@ change is neither lost nor made twice.
 
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
-from itertools import islice
+from itertools import accumulate, islice
 from pathlib import Path
 from typing import Any
 
 from topologies.backup.restore.compatibility import reading_problem
 from topologies.data.copy.key_values import READ_VALUES, KeyValues
+from topologies.data.copy.module_state import copy_search, read_search, search_problem
 from topologies.data.copy.snapshot_requirements import read_libraries, server_fields
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.scratch_server import ScratchConnection
@@ -34,6 +35,7 @@ from topologies.migration.stream_commands import (
     key_positions,
 )
 from topologies.migration.target import Target
+from topologies.modules import search, time_series
 from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap
 from topologies.servers.replies import info_fields, keys_by_database
@@ -50,8 +52,8 @@ SCAN_COUNT = 10_000
 READ_BYTES = 2 << 20
 WHOLE = 1 << 40
 """Neither relay nor target has clients that would wait: they work in large steps, and every key is copied as a whole."""
-STALE_KEYS = 2000
-"""Stale keys that are copied at the same time."""
+STALE_KEYS, FAMILIES = 2000, 200
+"""Stale keys, and families of time series, that are copied at the same time."""
 CHECKPOINT_SECONDS = 1.0
 """How often each primary of the target stores a checkpoint, also when there is nothing for it."""
 IDLE_SECONDS = 0.005
@@ -86,6 +88,7 @@ class Flow:
         self._target, self._is_only = target, is_only
         self._resources = ExitStack()
         self._checkpoint_at = 0.0
+        self._has_series = False
 
     # ---- begin and end --------------------------------------------------------------------------------------------------
 
@@ -103,6 +106,7 @@ class Flow:
         inventory = self._target.access.inventory
         engine, self._databases = inventory.engine, database_limit(inventory.topology, inventory.parameters)
         self._is_readable = not reading_problem(engine_in(server_fields(self._control)), (engine.name, engine.version))
+        self._has_series = time_series.has_time_series(self._control.ask)
         names = checkpoint_names(shards, self.relay.number)
         self._writers = {name: ShardWriter(self._target, name, names[name]) for name in shards.primaries}
         for writer in self._writers.values():
@@ -143,6 +147,8 @@ class Flow:
     def copy(self) -> None:
         """Copy all keys that were not copied yet."""
         self._synchronise_functions()
+        if self._checkpoint.step == 0:  # before the keys, which are then indexed as they come
+            self.copy_search(read_search(self.relay.server, self.acknowledge))
         while self._checkpoint.copying is not None:
             self._checkpoint = self._copy_step(self._checkpoint.copying, self._checkpoint.cursor)
         self._commit(everywhere=True)
@@ -166,15 +172,47 @@ class Flow:
             copying = next((number for number in self._keys_by_database() if number > database), None)
         return replace(self._checkpoint, step=self._checkpoint.step + 1, copying=copying, cursor=following.decode())
 
-    def _bring(self, database: int, keys: Iterable[bytes], again: bool = False) -> None:
-        """Copy keys as the relay has them at some offset, which the stream then has reached; those copied `again` may be gone."""
+    def _bring(self, database: int, keys: Sequence[bytes], again: bool = False) -> None:
+        """Copy keys as the relay has them at some offset, which the stream then has reached; those copied `again` may be gone.
+
+        A family of time series is copied as a whole and at one offset, also when only one member was asked for.
+        """
+        families = self._families(database, keys)
+        members = {key for family in families for key in family}
+        self._bring_keys(database, [key for key in keys if key not in members] if members else keys, again)
+        if self._shards.owners and (problem := time_series.slot_problem(families)):
+            raise CheckFailed(problem)
+        while families:
+            sizes = self._control.ask_all([("MEMORY", "USAGE", family[0]) for family in families[:FAMILIES]])
+            count = max(1, sum(total <= READ_BYTES for total in accumulate(size or 0 for size in sizes)))
+            self._bring_keys(database, [key for family in families[:count] for key in family], again, WHOLE)
+            del families[:count]
+
+    def _families(self, database: int, keys: Sequence[bytes]) -> list[time_series.Family]:
+        if not (self._has_series and keys):
+            return []
+        self._control.ask("SELECT", database)
+        return time_series.families_of(self._control.ask, keys)
+
+    def _former_relatives(self, database: int, keys: Sequence[bytes]) -> set[bytes]:
+        """The families of keys as the target knows them: a series may have written to its destinations before it was deleted."""
+        found: set[bytes] = set()
+        for shard, names in self.split(keys).items() if self._has_series else ():
+            writer = self._writers[shard]
+            self._router.mark_stale(writer.finish())
+            writer.ask("SELECT", database)
+            if time_series.has_time_series(writer.ask):
+                found.update(key for family in time_series.families_of(writer.ask, names) for key in family)
+        return found
+
+    def _bring_keys(self, database: int, keys: Sequence[bytes], again: bool, most_bytes: int = READ_BYTES) -> None:
         left, most = self.split(keys), SCAN_COUNT
         script = READ_VALUES if self._is_readable else AS_COMMANDS
         while left:
             self._require_database(database)
             self._control.ask("SELECT", database)
             at, replies = position(
-                self._control, *(("EVAL_RO", script, 0, READ_BYTES, WHOLE, *names[:most]) for names in left.values())
+                self._control, *(("EVAL_RO", script, 0, most_bytes, WHOLE, *names[:most]) for names in left.values())
             )
             self._advance(at.offset)
             self._commit()
@@ -216,7 +254,7 @@ class Flow:
         while (left := until - time.monotonic()) > 0 and (found := self._stream.next(left)) is not None:
             self._take(*found)
         for database, names in by_database(islice(self._router.stale, STALE_KEYS)).items():
-            self._bring(database, names, again=True)
+            self._bring(database, [*{*names, *self._former_relatives(database, names)}], again=True)
             self.progress.repeated += len(names)
         self._commit()
 
@@ -270,6 +308,9 @@ class Flow:
         if name == b"FUNCTION":
             self._synchronise_functions()
             return
+        if b"FT." in name and (definition := search.for_any_server(command)):
+            self._define(definition, self._stream.offset - len(wire))
+            return
         if name in FLUSHES and not self._is_only:
             raise StartAgain("a server of the source was emptied")
         for shard, commands in self._router.route(command, wire):
@@ -301,12 +342,41 @@ class Flow:
         for writer in self._writers.values():
             writer.copy(0, b"".join(commands), len(commands))
 
-    def _commit(self, everywhere: bool = False) -> None:
+    def copy_search(self, definitions: search.Definitions) -> list[str]:
+        """Give the target the definitions of Search that it lacks; returns how its own differ."""
+        if definitions == search.Definitions():
+            return []
+        self._confirm()
+        self._require_search(bool(definitions.indexes))
+        return copy_search(definitions, self._writers)
+
+    def _define(self, command: Command, before: int) -> None:
+        """Pass a definition of Search on to every shard, after the changes up to the offset `before` it.
+
+        No checkpoint is stored with it, so it may come again after an interruption. A repeated sequence of them ends the same.
+        """
+        self._commit(offset=before)
+        for writer in self._writers.values():
+            self._router.mark_stale(writer.finish())
+        self._require_search(b"CREATE" in command[0])
+        for name, writer in self._writers.items():
+            try:
+                writer.ask("SELECT", 0)
+                writer.ask(*command)
+            except Refused as error:
+                if not search.is_outdated(str(error)):
+                    raise StartAgain(f"{name} refuses {command[0].decode()}, which the source has run: {error}") from None
+
+    def _require_search(self, has_indexes: bool) -> None:
+        if has_indexes and (problem := search_problem(self._target.access.inventory, self._writers)):
+            raise StartAgain(f"the source has a Search index, and {problem}")
+
+    def _commit(self, everywhere: bool = False, offset: int | None = None) -> None:
         """Write what was collected; now and then, or `everywhere`, also how far shards are for which there was nothing."""
         now = time.monotonic()
         everywhere = everywhere or now - self._checkpoint_at > CHECKPOINT_SECONDS
         self._checkpoint_at = now if everywhere else self._checkpoint_at
-        reached = Position(self._stream.replication_id, self._stream.offset, self._router.database)
+        reached = Position(self._stream.replication_id, self._stream.offset if offset is None else offset, self._router.database)
         self._checkpoint = replace(self._checkpoint, **asdict(reached))
         stale: dict[str, list[Key]] = defaultdict(list)
         for key in self._router.newly_stale:
@@ -314,15 +384,17 @@ class Flow:
         self._router.newly_stale = []
         for name, writer in self._writers.items():
             writer.add_stale(stale[name])
-            if (writer.size or everywhere) and self._stream.offset >= writer.checkpoint_offset:
+            if (writer.size or everywhere) and reached.offset >= writer.checkpoint_offset:
                 self._router.mark_stale(writer.commit(self._checkpoint))
         self._stream.acknowledge()
 
     # ---- comparing ------------------------------------------------------------------------------------------------------
 
     def changed_keys(self) -> set[Key]:
-        """The keys that were written since this was asked last."""
+        """The keys that were written since this was asked last, with the time series that are compacted from them."""
         found, self._router.changed = self._router.changed, set()
+        for database, names in by_database(found).items() if self._has_series else ():
+            found.update((database, key) for family in self._families(database, names) for key in family)
         return found
 
     @property

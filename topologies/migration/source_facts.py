@@ -1,21 +1,18 @@
 """Reads what a spec for the data of a source depends on. It only asks; what a login may not ask stays empty."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
 from topologies.migration.source import Source
 from topologies.migration.source_server import SourceConnection
+from topologies.modules.known import module_versions
 from topologies.servers.node_connections import Refused
-from topologies.servers.replies import data_memory_bytes, info_fields, items, keys_by_database, module_names, pairs, text
+from topologies.servers.replies import Reply, data_memory_bytes, info_fields, items, keys_by_database, pairs, text
 
 EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
 """How Redis and Valkey count the hashes with fields that expire, in INFO keyspace."""
-SCRIPT_ENGINE = "lua"
-"""Valkey 9.1 lists it among its modules."""
-VECTOR_SETS = "vectorset"
-"""The name of the module that every Redis 8 has, and of its type."""
 OFTEN_DISABLED = (
     "bgrewriteaof", "bgsave", "client", "config", "debug", "del", "eval", "evalsha", "flushall", "flushdb", "keys", "migrate",
     "module", "monitor", "pexpire", "rename", "replicaof", "restore", "save", "script", "shutdown", "slaveof", "sort", "spop",
@@ -30,7 +27,8 @@ class SourceFacts:
 
     `calls` counts commands since the server started. `users` maps names to their ACL rules, without passwords. `hidden` names
     what this login may not read. `expiring_fields` counts hashes with fields that expire, and `scripts` cached Lua scripts.
-    `disabled` are those of OFTEN_DISABLED that the source has removed or renamed.
+    `disabled` are those of OFTEN_DISABLED that the source has removed or renamed. `module_versions` leaves out modules that
+    store nothing, and vector sets. `module_arguments` is None where they are hidden, and `indexes` are those of Search.
     """
 
     topology: str
@@ -41,13 +39,15 @@ class SourceFacts:
     keys: Mapping[int, int] = field(default_factory=dict)
     data_bytes: int = 0
     config: Mapping[str, str] = field(default_factory=dict)
-    modules: frozenset[str] = frozenset()
+    module_versions: Mapping[str, int] = field(default_factory=dict)
     users: Mapping[str, str] = field(default_factory=dict)
     calls: Mapping[str, int] = field(default_factory=dict)
     hidden: tuple[str, ...] = ()
     expiring_fields: int = 0
     scripts: int = 0
     disabled: tuple[str, ...] = ()
+    module_arguments: Mapping[str, Sequence[str]] | None = None
+    indexes: tuple[str, ...] = ()
 
     @property
     def major_minor(self) -> str:
@@ -57,7 +57,8 @@ class SourceFacts:
 def read_facts(source: Source) -> SourceFacts:
     """Ask every primary of the source. Raises Unreachable."""
     keys, calls = Counter[int](), Counter[str]()
-    size, modules, hidden = 0, frozenset[str](), []
+    size, modules, hidden = 0, dict[str, int](), []
+    arguments, indexes = None, set[str]()
     expiring_fields = scripts = 0
     config: dict[str, str] = {}
     users: dict[str, str] = {}
@@ -67,14 +68,18 @@ def read_facts(source: Source) -> SourceFacts:
             answer = text(connection.ask("INFO", "everything"))
             if not answer:  # Redis 5 knows neither that word nor the section about modules
                 answer = text(connection.ask("INFO", "all"))
-                with suppress(Refused):
-                    modules |= {str(pairs(one)["name"]) for one in items(connection.ask("MODULE", "LIST"))}
+                modules |= {name: int(str(one["ver"])) for name, one in (_listed_modules(connection) or {}).items()}
             fields = info_fields(answer)
             keys.update(keys_by_database(fields))
             size += data_memory_bytes(fields)
             expiring_fields += count_expiring_hashes(fields)
             scripts = max(scripts, int(fields.get("number_of_cached_scripts", 0)))
-            modules |= module_names(answer) - {SCRIPT_ENGINE}
+            modules |= module_versions(answer)
+            if "search" in modules:
+                try:
+                    indexes |= set(map(text, items(connection.ask("FT._LIST"))))
+                except Refused:
+                    hidden.append("its Search indexes")
             calls.update(count_calls(fields))
             if server != source.primaries[0]:
                 continue
@@ -88,11 +93,21 @@ def read_facts(source: Source) -> SourceFacts:
             if not users and int(source.version.split(".")[0]) >= 6:
                 hidden.append("its users")
             disabled = _disabled_commands(connection)
+            if modules and (listed := _listed_modules(connection)) is not None:
+                arguments = {name: [*map(text, items(one["args"]))] for name, one in listed.items() if "args" in one}
     shards = len(source.primaries)
     return SourceFacts(
         source.topology, source.engine, source.version, shards, (len(source.servers) - shards) // shards, keys, size, config,
-        modules, users, calls, tuple(hidden), expiring_fields, scripts, disabled,
+        modules, users, calls, tuple(dict.fromkeys(hidden)), expiring_fields, scripts, disabled, arguments,
+        tuple(sorted(indexes)),
     )  # fmt: skip
+
+
+def _listed_modules(connection: SourceConnection) -> dict[str, Mapping[str, Reply]] | None:
+    try:
+        return {str(one["name"]): one for one in map(pairs, items(connection.ask("MODULE", "LIST")))}
+    except Refused:
+        return None
 
 
 def _disabled_commands(connection: SourceConnection) -> tuple[str, ...]:

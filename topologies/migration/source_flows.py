@@ -3,7 +3,7 @@
 import math
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from concurrent.futures import FIRST_EXCEPTION, ThreadPoolExecutor, wait
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -16,14 +16,17 @@ from topologies.data.digest import Comparison
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.comparison import Compared, compare_everything, compare_keys
 from topologies.migration.mirror import Mirror
+from topologies.migration.module_obstacles import module_notes
 from topologies.migration.relay import Relay
 from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import ShardWriter, checkpoint_names
 from topologies.migration.source import Source
 from topologies.migration.source_check import SourceCheck
+from topologies.migration.source_facts import read_facts
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
+from topologies.modules import search
 from topologies.progress import Report
 from topologies.servers.replies import data_memory_bytes
 from topologies.waiting import Wait
@@ -71,6 +74,8 @@ class Flows:
         self._shards: TargetShards | None = None
         self._checks: list[tuple[Flow, SourceCheck]] = []
         self.compared = Compared()
+        self._search_notes: tuple[str, ...] = ()
+        """How the indexes of the target differed from the source's at the last comparison."""
         self._openings: tuple[int, ...] | None = None
         """Each flow's connection count at the last full comparison. A reconnect invalidates that comparison."""
 
@@ -124,6 +129,7 @@ class Flows:
                 if not self.is_compared:
                     self._say(COMPARING)
                     self._compare_everything()
+                self._compare_search()
                 self._compare_until(FEW_KEYS if until_few else None)
                 if self.is_compared:
                     return self.compared
@@ -143,6 +149,27 @@ class Flows:
             if result.left_out_values:
                 self._overwrite_opaque_keys()
             self.compared, self._openings = Compared((result,)), openings
+
+    def _compare_search(self) -> None:
+        """Compare the indexes, add those that are missing, and wait until the target has indexed all of its keys."""
+        first = self.flows[0]
+        if not search.has_search(first.ask_relay):
+            return
+        with self.standing_still():
+            found = [search.read_indexes(flow.ask_relay) for flow in self.flows]
+            notes = [note for flow, own in zip(self.flows, found, strict=True) for note in flow.copy_search(own)]
+            names = {name for own in found for name in own.indexes}
+            for shard in self.shards:
+                if others := search.index_names(first.writer(shard).ask) - names:
+                    notes.append(f"{shard} keeps the Search indexes {search.shown(others)}, which the source does not have")
+        self._search_notes = tuple(dict.fromkeys(notes))
+        while names and self._is_indexing(names):
+            self.catch_up("waiting until Search has indexed all keys")
+            time.sleep(RETRY_SECONDS)
+
+    def _is_indexing(self, names: Collection[bytes]) -> bool:
+        with self.standing_still():
+            return any(search.is_indexing(self.flows[0].writer(shard).ask, name) for shard in self.shards for name in names)
 
     def _overwrite_opaque_keys(self) -> None:
         """Copy keys again whose DUMPs differ, perhaps only in order. Neither side may change meanwhile."""
@@ -194,6 +221,10 @@ class Flows:
         """Copy the keys that `check_against` has found directly from the source, whose writes must be paused."""
         for _, check in self._checks:
             check.correct()
+
+    def module_notes(self, source: Source) -> tuple[str, ...]:
+        """What of the data of modules could not be checked, and what differed at the last comparison."""
+        return (*self._search_notes, *module_notes(read_facts(source), bool(self.mirror)))
 
     def source_bytes(self) -> int:
         """The memory that the data takes in all relays."""

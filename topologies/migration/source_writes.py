@@ -9,10 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from typing import Any
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection
+from topologies.modules.known import UNFLAGGED_WRITES, Uncategorised, module_versions
 from topologies.progress import Report
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import items, keys_by_database, text
@@ -30,9 +32,9 @@ SELECTOR = re.compile(r" \((.*?)\)(?= |$)")
 log = logging.getLogger(__name__)
 
 
-def without_writes(line: str) -> list[str]:
+def without_writes(line: str, denied: Sequence[str] = (NO_WRITES,)) -> list[str]:
     """The rules that take writes from a user, given as a line of ACL LIST."""
-    return [NO_WRITES, *_selectors(f"{rules} {NO_WRITES}" for rules in SELECTOR.findall(line))]
+    return [*denied, *_selectors(" ".join((rules, *denied)) for rules in SELECTOR.findall(line))]
 
 
 def with_commands(line: str) -> list[str]:
@@ -62,7 +64,18 @@ class SourceWrites:
     ) -> None:
         self._connections, self._primaries, self.are_stopped = connections, primaries, are_stopped
         self._expected = dict(zip(primaries, expected, strict=False))
+        self._uncategorised: dict[str, Sequence[str]] = {}
         self._pool = ThreadPoolExecutor(len(connections), thread_name_prefix="source")
+
+    def find_module_writes(self) -> None:
+        """Ask each server for the writes that @write lacks, as those of modules can. Raises Refused."""
+        for name, server in () if self.are_stopped else self._connections.items():
+            if module_versions(text(server.ask("INFO", "modules"))):
+                described: Any = server.ask("COMMAND")
+                self._uncategorised[name] = Uncategorised.of(described).writes
+
+    def _denials(self, name: str) -> list[str]:
+        return [NO_WRITES, *(f"-{command}" for command in self._uncategorised.get(name, ()))]
 
     def require_same_primaries(self) -> None:
         """Raises CheckFailed unless each address still leads to the primary whose data was copied."""
@@ -124,7 +137,10 @@ class SourceWrites:
     def read_writers(self) -> dict[str, list[str]]:
         """The lines of ACL LIST of users who may write, for each server."""
         lines = self.read_users()
-        return {name: [line for line in lines[name] if _may_write(self._connections[name], line)] for name in lines}
+        return {
+            name: [line for line in lines[name] if _may_write(self._connections[name], line, self._denials(name))]
+            for name in lines
+        }
 
     def count_keys(self) -> int:
         fields = (self._connections[name].info("keyspace") for name in self._primaries)
@@ -133,12 +149,23 @@ class SourceWrites:
     def refuse(self) -> None:
         """Refuse writes of all users from now on, also on replicas, one of which may become the primary. Reads still work."""
 
-        def change(server: SourceConnection) -> None:
-            lines = map(text, items(server.ask("ACL", "LIST")))
-            server.ask_all([("ACL", "SETUSER", line.split()[1], *without_writes(line)) for line in lines])
-
         if not self.are_stopped:
-            list(self._pool.map(change, self._connections.values()))
+            list(self._pool.map(lambda name: self._deny(name, self._denials(name)), self._connections))
+
+    def refuse_unpausable(self) -> bool:
+        """Refuse the writes that a pause does not hold back: a server crashes when it has to replicate one of them then.
+
+        Returns whether there are any. `allow` undoes it.
+        """
+        found = {name: UNFLAGGED_WRITES.intersection(self._uncategorised.get(name, ())) for name in self._primaries}
+        for name in filter(found.get, found):
+            self._deny(name, [f"-{command}" for command in sorted(found[name])])
+        return any(found.values())
+
+    def _deny(self, name: str, denied: Sequence[str]) -> None:
+        server = self._connections[name]
+        lines = map(text, items(server.ask("ACL", "LIST")))
+        server.ask_all([("ACL", "SETUSER", line.split()[1], *without_writes(line, denied)) for line in lines])
 
     def allow(self, users: Mapping[str, Sequence[str]]) -> None:
         """Restore the command permissions that `read_users` found; a user's last line wins.
@@ -189,7 +216,7 @@ class SourceWrites:
             )
 
 
-def _may_write(server: SourceConnection, line: str) -> bool:
+def _may_write(server: SourceConnection, line: str, denied: Sequence[str]) -> bool:
     """Whether removing write access would change a user. Tested on OWN_USER, because servers format equal rules differently."""
     _, name, *rules = line.split()
     if name == OWN_USER or "off" in rules:
@@ -197,7 +224,7 @@ def _may_write(server: SourceConnection, line: str) -> bool:
     try:
         server.ask("ACL", "SETUSER", OWN_USER, "reset", *rules, "off")
         before = server.ask("ACL", "GETUSER", OWN_USER)
-        server.ask("ACL", "SETUSER", OWN_USER, *without_writes(line))
+        server.ask("ACL", "SETUSER", OWN_USER, *without_writes(line, denied))
         return server.ask("ACL", "GETUSER", OWN_USER) != before
     finally:
         server.ask("ACL", "DELUSER", OWN_USER)
@@ -228,6 +255,7 @@ def source_writes(
         writes.require_same_primaries()
         try:
             writes.read_users()
+            writes.find_module_writes()
             for server in () if are_stopped else source.primaries:
                 connections[str(server)].ask("CLIENT", "UNPAUSE")
         except Refused as error:

@@ -16,6 +16,8 @@ from redis.crc import key_slot
 
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed
+from topologies.modules.known import UNREPEATABLE
+from topologies.modules.time_series import RULE_COMMANDS, takes_own_time
 from topologies.servers.replication_stream import Command
 from topologies.servers.resp import packed
 
@@ -31,7 +33,7 @@ PER_KEY = frozenset({b"DEL", b"UNLINK", b"MSET", b"MSETNX"})
 """Commands on several keys that are the same as one command on each."""
 COUNTED_KEYS = frozenset({b"ZUNIONSTORE", b"ZINTERSTORE", b"ZDIFFSTORE"})
 """Their first word is the key that they write, the second one says how many keys follow."""
-NOT_REPEATABLE = frozenset({b"MOVE", b"SORT", b"PFADD", b"PFMERGE", b"PFCOUNT"})
+NOT_REPEATABLE = frozenset({b"MOVE", b"SORT", b"PFADD", b"PFMERGE", b"PFCOUNT", *UNREPEATABLE})
 """They write to another database, read keys that they do not name, or write bytes that depend on the server's settings."""
 OVERWRITE_LAST = frozenset({b"RENAME", b"RENAMENX", b"COPY"})
 FIELD_EXPIRY = b"HPEXPIREAT"
@@ -173,6 +175,8 @@ class Router:
         return self._route_several(name, command, wire, positions)
 
     def _keys_at(self, positions: KeyPositions, command: Command) -> list[bytes]:
+        if command[0].upper() in RULE_COMMANDS:
+            return command[1:3]
         if command[0].upper() in COUNTED_KEYS:
             return [command[1], *command[3 : 3 + int(command[2])]]
         return self._ask_keys(command) if positions.must_ask else positions.keys_in(command)
@@ -242,7 +246,9 @@ class Router:
 
 def _is_repeatable(name: bytes, command: Command) -> bool:
     """Whether a command has the same result on a target that holds the same keys."""
-    return name not in NOT_REPEATABLE and len(command) <= MOST_WORDS and not expires_relatively(name, command)
+    if name in NOT_REPEATABLE or len(command) > MOST_WORDS:
+        return False
+    return not expires_relatively(name, command) and not (name.startswith(b"TS.") and takes_own_time(command))
 
 
 def _keys_elsewhere(name: bytes, command: Command) -> set[Key]:

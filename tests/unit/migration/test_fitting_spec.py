@@ -68,7 +68,7 @@ def test_users_come_along_unless_the_toolkit_has_them() -> None:
 @pytest.mark.parametrize(
     ("facts", "spec", "said"),
     [
-        ({"modules": frozenset({"ReJSON"})}, {"topology": "standalone"}, "module ReJSON"),
+        ({"module_versions": {"ReJSON": 20803}}, {"topology": "standalone"}, "modules ReJSON"),
         ({"version": "8.8.0"}, {"topology": "standalone", "engine": {"version": "8.0"}}, 'set engine.version to "8.8"'),
         ({"scripts": 2}, {"topology": "standalone"}, "2 cached Lua scripts do not move"),
         ({"calls": {"sunionstore": 12, "get": 5}}, {"topology": "cluster"}, "SUNIONSTORE (12)"),
@@ -77,4 +77,4 @@ def test_users_come_along_unless_the_toolkit_has_them() -> None:
 )
 def test_what_will_not_work_is_named(facts: dict[str, Any], spec: dict[str, Any], said: str) -> None:
     assert any(said in note for note in unfit(replace(PLAIN, **facts), Spec.model_validate(spec)))
-    assert not list(unfit(replace(PLAIN, modules=frozenset({"vectorset"})), Spec.model_validate({"topology": "standalone"})))
+    assert not list(unfit(PLAIN, Spec.model_validate({"topology": "standalone"})))
