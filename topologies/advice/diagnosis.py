@@ -61,6 +61,7 @@ def diagnose(sample: StackSample, declared: Mapping[str, Any]) -> Diagnosis:
         *key_rules.missing_expiry(groups, spec.memory.eviction),
         *key_rules.wasteful_encodings(sample, settings, keeps_data),
         *load_rules.fields_lost_at_restart(sample),
+        *load_rules.time_series_faults(sample, spec.shard_count),
         *load_rules.disconnected_clients(sample, client_buffers(spec)),
         *_not_measurable(sample, spec, settings),
     ]

@@ -7,6 +7,7 @@ from topologies.advice.estimates import percentile
 from topologies.advice.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
 from topologies.advice.samples import CommandUse, NodeUse, SlowCall, StackSample
 from topologies.byte_sizes import MIB, format_bytes, write_bytes
+from topologies.modules import time_series
 
 SLOW_SECONDS = 0.0005
 """A command that usually takes this long works on thousands of elements; a GET takes a few microseconds."""
@@ -170,4 +171,29 @@ def fields_lost_at_restart(sample: StackSample) -> Iterator[Advice]:
             "a restart after a crash can lose or change hash fields that had an expiry",
             tuple(f"{name} has fields that expire, and ran {', '.join(commands)}" for name, commands in used.items()),
             RESTART_REMEDY,
+        )
+
+
+def time_series_faults(sample: StackSample, shards: int) -> Iterator[Advice]:
+    """Commands of TimeSeries that give wrong results without an error, in the version that the nodes have."""
+    partial, merging = [], []
+    for node in sample.nodes:
+        used = [name.removeprefix("cmdstat_").lower() for name in node.info if name.startswith("cmdstat_")]
+        if shards > 1 and (queries := time_series.partial_queries(node.modules, used)):
+            partial.append(f"{node.node} ran {', '.join(queries).upper()}")
+        if node.role == "primary" and time_series.has_counter_fault(node.modules, used):
+            merging.append(f"{node.node} ran TS.INCRBY or TS.DECRBY")
+    if partial:
+        yield Advice(
+            "time-series-shards",
+            "queries over several time series see only the shard that is asked",
+            tuple(partial),
+            "Send them to every primary and join the results, or use Redis 8.10, whose TimeSeries finds the other shards.",
+        )
+    if merging:
+        yield Advice(
+            "time-series-counters",
+            "a failover or a restart can move and merge the samples of counters",
+            (*merging, time_series.COUNTER_FAULT),
+            "In the application, give these commands a TIMESTAMP.",
         )

@@ -6,15 +6,16 @@ They are read as `monitor`, who reaches no keys.
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from topologies.advice.key_groups import readable
 from topologies.advice.samples import Buckets, CommandUse, NodeUse, SlowCall
 from topologies.errors import Undetermined
+from topologies.modules.known import module_versions
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import DataRole, Reply, info_fields, items, pairs, text
 
-INFO_SECTIONS = ("server", "clients", "memory", "stats", "replication", "persistence", "commandstats")
+INFO_SECTIONS = ("server", "clients", "memory", "stats", "replication", "persistence", "commandstats", "modules")
 SLOW_CALLS = 64
 NOT_LOAD = (
     "info", "latency", "slowlog", "ping", "role", "auth", "hello", "acl", "config", "client", "select", "readonly", "psync",
@@ -34,6 +35,7 @@ class Reading:
     info: Mapping[str, str]
     latency: Mapping[str, Buckets]
     slow_calls: tuple[tuple[int, SlowCall], ...]
+    modules: Mapping[str, int] = field(default_factory=dict)
 
 
 def read(link: Link) -> Reading:
@@ -47,6 +49,7 @@ def read(link: Link) -> Reading:
         info=info_fields(text(info)),  # type: ignore[arg-type]
         latency=dict(_histograms(latency)),  # type: ignore[arg-type]
         slow_calls=tuple(_slow_calls(slow)),  # type: ignore[arg-type]
+        modules=module_versions(str(info)),
     )
 
 
@@ -76,6 +79,7 @@ def use_between(before: Reading, after: Reading, node: str, shard: int, asked: C
         info=after.info,
         growth={name: int(value) - int(before.info.get(name, "0")) for name, value in after.info.items() if value.isdigit()},
         slow_calls=tuple(call for at, call in after.slow_calls if at >= int(since)),
+        modules=after.modules,
     )
 
 

@@ -114,6 +114,8 @@ class NodeUse:
     hot_slots: tuple[HotSlot, ...] = ()
     busiest_keys: tuple[KeyWork, ...] | None = None
     """None when the server has not tracked keys."""
+    modules: Mapping[str, int] = field(default_factory=dict)
+    """Versions by name."""
 
     def number(self, name: str) -> float:
         """A numeric field of INFO; 0 when the server does not have it."""

@@ -10,6 +10,7 @@ from tests.unit.observations import inventory_of
 from topologies.advice.advice import Advice, NotMeasurable
 from topologies.advice.diagnosis import Diagnosis, diagnose
 from topologies.advice.key_load import busiest_keys
+from topologies.advice.load_rules import time_series_faults
 from topologies.advice.report import render
 from topologies.advice.samples import CommandUse, Elements, HotSlot, KeySample, NodeUse, ShardKeys, SlowCall, StackSample
 from topologies.advice.slot_load import MOST_SLOTS, hottest
@@ -196,3 +197,14 @@ def test_a_server_that_tracks_keys_needs_no_lfu_policy():
 def test_fields_that_redis_would_lose_at_a_restart_are_named(other, kinds):
     info = {**INFO, "aof_enabled": "1", "cmdstat_hexpire": "calls=1", "cmdstat_hpersist": "calls=1", **other}
     assert [each.kind for each in judged(shard(*USERS), node(info=info)).advice] == kinds
+
+
+@pytest.mark.parametrize(
+    ("version", "shards", "kinds"),
+    [(80800, 3, ["time-series-shards", "time-series-counters"]), (11202, 1, ["time-series-counters"]), (81000, 3, [])],
+)
+def test_commands_of_time_series_that_go_wrong_silently_are_named(version, shards, kinds):
+    used = replace(
+        node(info={**INFO, "cmdstat_ts.mget": "calls=1", "cmdstat_ts.incrby": "calls=1"}), modules={"timeseries": version}
+    )
+    assert [each.kind for each in time_series_faults(StackSample("shop", 1, (), (used,), {}), shards)] == kinds
