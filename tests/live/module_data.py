@@ -66,6 +66,13 @@ class ModuleData:
 
     steps: int = 0
 
+    @classmethod
+    def found_in(cls, client) -> "ModuleData":
+        """The data of a copy that was made under writes. The step that was under way then is completed."""
+        data = cls(client.execute_command("TS.GET", f"raw:{{{SERIES - 1}}}")[0])
+        data.grow(client)
+        return data
+
     def create(self, client, steps: int = 60) -> None:
         for command in () if isinstance(client, redis.RedisCluster) else DEFINITIONS:
             client.execute_command(*command.split())
@@ -150,6 +157,13 @@ class ModuleData:
         for step in range(1, self.steps + 1):
             buckets.setdefault(step - step % BUCKETS[aggregation], []).append(value_at(series, step))
         return _samples((start, sum(found) / (len(found) if aggregation == "avg" else 1)) for start, found in buckets.items())
+
+
+def fill_slot(server: redis.Redis, tag: str, keys: int) -> None:
+    """Write the plain keys `{tag}1`, `{tag}2`, … Each holds its number."""
+    script = "for i = ARGV[1] + 1, ARGV[2] + 0 do redis.call('SET', '{' .. KEYS[1] .. '}' .. i, i) end"
+    for start in range(0, keys, 10_000):
+        server.eval(script, 1, tag, start, min(keys, start + 10_000))
 
 
 def _write(client, command) -> None:

@@ -1,23 +1,18 @@
-/* A module with a data type of its own: TALLY.ADD key n adds to a sum and counts the calls, TALLY.GET key returns both.
+/* A module that the toolkit does not know: TALLY.ADD key n adds to a sum and counts the calls, TALLY.GET key returns both.
  *
- * Two kinds of keys behave as those of real modules can. With a negative sum, the two numbers are saved in an order that each
- * load turns round, as from a hash table. With a sum of 13, a load forgets the count, as RESTORE drops the rules of a time series.
- *
- * FT.CREATE name and FT._LIST stand in for Search: one index, outside the keys, which snapshots keep and FLUSHALL drops. */
+ * With a negative sum, the two numbers are saved in an order that each load turns round, as from a hash table. With a sum of 13,
+ * a load forgets the count. */
 #include <stdlib.h>
 
 typedef struct { long long sum, count, is_turned; } Tally;
 typedef struct {
     unsigned long version;
-    void *rdb_load, *rdb_save, *aof_rewrite, *mem_usage, *digest, *free, *aux_load, *aux_save;
-    int aux_save_triggers;
+    void *rdb_load, *rdb_save, *aof_rewrite, *mem_usage, *digest, *free;
 } TypeMethods;
-typedef struct { unsigned long id, version; } Event;
 
 static void (*SetModuleAttribs)(void *ctx, const char *name, int version, int api_version);
 static void *(*CreateDataType)(void *ctx, const char *name, int encoding, TypeMethods *methods);
 static int (*CreateCommand)(void *ctx, const char *name, void *function, const char *flags, int first, int last, int step);
-static int (*SubscribeToServerEvent)(void *ctx, Event event, void *callback);
 static void (*SaveSigned)(void *io, long value);
 static long (*LoadSigned)(void *io);
 static void *(*OpenKey)(void *ctx, void *name, int mode);
@@ -28,11 +23,9 @@ static int (*StringToLongLong)(void *text, long long *value);
 static int (*ReplicateVerbatim)(void *ctx);
 static int (*ReplyWithArray)(void *ctx, long length);
 static int (*ReplyWithLongLong)(void *ctx, long long value);
-static int (*ReplyWithSimpleString)(void *ctx, const char *text);
 static void *type;
-static long has_index;
 
-enum { TYPE_METHODS_VERSION = 2, BEFORE_KEYS = 1, READ = 1, WRITE = 2, FLUSH_EVENT = 2, FORGETFUL = 13 };
+enum { TYPE_METHODS_VERSION = 1, READ = 1, WRITE = 2, FORGETFUL = 13 };
 
 static void save(void *io, Tally *tally) {
     SaveSigned(io, tally->is_turned ? tally->count : tally->sum);
@@ -45,10 +38,6 @@ static void *load(void *io) {
     *tally = second < 0 ? (Tally){second, first, 0} : (Tally){first, first == FORGETFUL ? 0 : second, first < 0};
     return tally;
 }
-
-static void save_index(void *io) { SaveSigned(io, has_index); }
-static int load_index(void *io) { return has_index = LoadSigned(io), 0; }
-static void drop_index(void) { has_index = 0; }
 
 static int add(void *ctx, void **argv) {
     void *key = OpenKey(ctx, argv[1], READ | WRITE);
@@ -70,21 +59,14 @@ static int get(void *ctx, void **argv) {
     return 0;
 }
 
-static int create_index(void *ctx) { return has_index = 1, ReplicateVerbatim(ctx), ReplyWithSimpleString(ctx, "OK"); }
-static int list_indexes(void *ctx) { return ReplyWithArray(ctx, has_index), has_index && ReplyWithSimpleString(ctx, "products"); }
-
 #define IMPORT(name) ((int (*)(const char *, void *))ctx[0])("RedisModule_" #name, &name)
 
 int RedisModule_OnLoad(void **ctx) {
-    IMPORT(SetModuleAttribs), IMPORT(CreateDataType), IMPORT(CreateCommand), IMPORT(SubscribeToServerEvent), IMPORT(SaveSigned);
+    IMPORT(SetModuleAttribs), IMPORT(CreateDataType), IMPORT(CreateCommand), IMPORT(SaveSigned);
     IMPORT(LoadSigned), IMPORT(OpenKey), IMPORT(CloseKey), IMPORT(ModuleTypeGetValue), IMPORT(ModuleTypeSetValue);
     IMPORT(StringToLongLong), IMPORT(ReplicateVerbatim), IMPORT(ReplyWithArray), IMPORT(ReplyWithLongLong);
-    IMPORT(ReplyWithSimpleString);
     SetModuleAttribs(ctx, "tally", 1, 1);
-    TypeMethods methods = {TYPE_METHODS_VERSION, load, save, 0, 0, 0, free, load_index, save_index, BEFORE_KEYS};
+    TypeMethods methods = {TYPE_METHODS_VERSION, load, save, 0, 0, 0, free};
     type = CreateDataType(ctx, "tally-sum", 0, &methods);
-    SubscribeToServerEvent(ctx, (Event){FLUSH_EVENT, 1}, drop_index);
-    return CreateCommand(ctx, "tally.add", add, "write", 1, 1, 1) || CreateCommand(ctx, "tally.get", get, "readonly", 1, 1, 1) ||
-           CreateCommand(ctx, "ft.create", create_index, "write", 0, 0, 0) ||
-           CreateCommand(ctx, "ft._list", list_indexes, "readonly", 0, 0, 0);
+    return CreateCommand(ctx, "tally.add", add, "write", 1, 1, 1) || CreateCommand(ctx, "tally.get", get, "readonly", 1, 1, 1);
 }

@@ -1,4 +1,4 @@
-"""Keys of a module in digest, backup, restore, reshard and migration. What cannot be copied is refused before any change."""
+"""Keys of an unknown module in digest, restore, reshard and migration. What cannot be copied is refused before any change."""
 
 from contextlib import ExitStack, closing
 from types import SimpleNamespace
@@ -69,13 +69,16 @@ def filled(servers, tmp_path):
 @pytest.mark.parametrize("name", ["dump.rdb", "appendonlydir"])
 def test_keys_are_restored_into_another_shape_and_moved(filled, name):
     cluster = filled.cluster
-    result = copy_into_stack(cluster, [filled.files(name)], replace=False)
+    said = []
+    result = copy_into_stack(cluster, [filled.files(name)], replace=False, say=said.append)
+    assert any("the module tally is not known" in line for line in said)
     assert (result.comparison.compared, result.comparison.left_out_values) == (21, 0)
     before = digest_stack(cluster).total
     owners = find_targets(cluster).owners
     last = cluster.inventory.data_nodes[-1].name
     proposal = propose(cluster, placement=dict.fromkeys(range(3000), last if owners[0] != last else owners[6000]))
     assert proposal.method == ("keys" if cluster.inventory.engine.name == "valkey" else "redis")  # the module has not opted in
+    assert "the module tally is not known" in proposal.notes[0]
     assert carry_out(cluster, proposal).keys > 0
     assert contents_of(cluster) == contents_of(filled.source)
     assert compare(before, digest_stack(cluster, before.boundaries_ms).total).equal
@@ -126,19 +129,6 @@ def test_a_stack_without_the_module_keeps_its_data(filled):
     with pytest.raises(InvalidInput, match="with the same modules"):
         copy_into_stack(filled.cluster.model_copy(update={"inventory": bare}), [filled.files()], replace=True)
     assert contents_of(filled.cluster)[b"foo"] == (-1, b"mine")
-
-
-def test_search_indexes_must_be_on_the_target_and_stay(filled):
-    filled.server.ask("FT.CREATE", "products")
-    filled.nodes[-1].ask("SET", "foo", "mine")
-    with pytest.raises(CheckFailed, match=r"Search indexes .*: products\. Nothing was changed"):
-        copy_into_stack(filled.cluster, [filled.files()], replace=True)
-    assert b"foo" in contents_of(filled.cluster)
-    for node in filled.nodes:
-        node.ask("FT.CREATE", "products")
-    copy_into_stack(filled.cluster, [filled.files()], replace=True)
-    assert contents_of(filled.cluster) == contents_of(filled.source)
-    assert [node.ask("FT._LIST") for node in filled.nodes] == [[b"products"]] * 3
 
 
 def test_a_source_that_is_read_key_by_key_need_not_report_the_writes_of_a_module(filled):

@@ -147,9 +147,3 @@ def test_the_whole_life_on_docker_28_in_the_official_layout_with_a_module(tmp_pa
         write(stack, "first")
         change(stack, **{"engine.image": new})
         live_on(stack, release("redis", "8.8"), tmp_path)
-
-        access = stack.access()
-        with application_client(access, user="admin") as client:
-            client.execute_command("FT.CREATE", "products", target_nodes="primaries")
-        stack.configure(shards="4")
-        stack.preview().failed().says("Search indexes", "products", "was not changed")
