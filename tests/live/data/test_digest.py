@@ -304,7 +304,7 @@ def test_a_hash_whose_fields_keep_expiring_is_read_and_its_snapshot_has_the_same
     for first in range(1000, 19_000, 1000):
         names = [f"field {number}" for number in range(first, first + 1000)]
         to.execute_command("HPEXPIRE", "hash", first // 4, "FIELDS", len(names), *names)
-    source = digest(one)
+    source = digest_scratch(one, BOUNDARIES)  # only once: a second reading would miss the fields that expire in between
     found = digest_snapshot(snapshot_file(fetch(one, tmp_path / "dump.rdb"), "1"), image, fresh_name("digest"), BOUNDARIES)
     assert compare(source, found).equal
     assert found.changes == 0, "nothing expires in a scratch server"
