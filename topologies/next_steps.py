@@ -5,11 +5,15 @@ Messages, `status` and `--json` are rendered from it, so people and programs get
 
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import Enum, unique
 from typing import Any
 
 PROGRAM = "redis-topologies"
+LOCAL_ENGINE = "local"
+"""Stands for the address of the Docker engine that the environment uses."""
+WITHOUT_STACK = frozenset({"", "docker", "pulumi", "init", "ls", "doctor"})
+"""The commands that take no --stack of the toolkit."""
 
 
 class Blank(str):
@@ -125,12 +129,19 @@ class Advice:
     def is_runnable(self) -> bool:
         return bool(self.remedy.words) and not any(isinstance(word, Blank) for word in self.arguments)
 
+    def for_stack(self, stack: str | None) -> "Advice":
+        """The same advice for `stack`, if it needs a stack and names none."""
+        verb = self.remedy.words[0] if self.remedy.words else ""
+        has_own_place = verb in ("up", "down") and self.arguments  # a spec file, or a project
+        return self if self.target or verb in WITHOUT_STACK or has_own_place else replace(self, target=stack)
+
     def command(self, options: Sequence[str] = ()) -> str:
         """The line for a shell. `options` say where the stack is, such as `--project DIR`."""
         if not (words := self.remedy.words):
             return ""
         if words[0] == "docker":
-            return shlex.join(("docker", *(("-H", self.target) if self.target else ()), *words[1:], *self.arguments))
+            engine = ("-H", self.target) if self.target and self.target != LOCAL_ENGINE else ()
+            return shlex.join(("docker", *engine, *words[1:], *self.arguments))
         stack = ("--stack", self.target) if self.target else ()
         if self.remedy is Remedy.PULUMI:  # its stack is Pulumi's
             return shlex.join((PROGRAM, *words, *self.arguments, *stack))
@@ -212,6 +223,13 @@ class Message(str):
         message = cls(text)
         message.advice, message.reason = tuple(advice), text if reason is None else reason
         return message
+
+    def located(self, stack: str | None, options: Sequence[str]) -> "Message":
+        """The same message with commands that find the stack of the running one. Deep code knows neither name nor place."""
+        text, advice = str(self), [step.for_stack(stack) for step in self.advice]
+        for before, after in zip(self.advice, advice, strict=True):
+            text = text.replace(f"`{before.command()}`", f"`{after.command(options)}`")
+        return Message.showing(text, advice, self.reason)
 
 
 Part = str | Advice | BaseException

@@ -6,10 +6,12 @@ import pickle
 import pytest
 
 from tests.unit.commands.test_vocabulary import flaws_of
-from topologies.commands._command import JSON_ERRORS, JsonOption, exit_code
+from topologies.commands import _chosen_stack, _command
+from topologies.commands._command import JSON_ERRORS, JsonOption, StackOption, exit_code
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.next_steps import PROGRAM, Advice, Blank, Remedy, advised, as_json, by_hand
 from topologies.pulumi_cli.failure_log import VARIABLE, combined, failure_log, record
+from topologies.spec.host_names import LOCAL_HOST
 
 UP = "redis-topologies up --stack shop"
 TAKEOVER = Remedy.TAKEOVER("shop", "--to", "node-2", when="if node-1 is lost", first="make room", gives_up="its last writes")
@@ -63,6 +65,29 @@ def test_what_cannot_be_run_is_not_listed():
 def test_advice_names_the_project_that_the_command_was_given():
     found = commands([Remedy.UP("shop", "--yes"), Remedy.PULUMI("dev", "cancel")], ["--project", "my shop"])
     assert found == [f"{UP} --project 'my shop' --yes", "redis-topologies pulumi cancel --stack dev"]
+
+
+@pytest.mark.parametrize(
+    ("advice", "command"),
+    [
+        (Remedy.STORE_SECRET(None, "password"), "redis-topologies backup secret password --stack shop --project app"),
+        (Remedy.UP(), f"{UP} --project app"),
+        (Remedy.UP("other"), "redis-topologies up --stack other --project app"),
+        (Remedy.UP(None, "new.yaml"), "redis-topologies up new.yaml"),
+        (Remedy.LIST_STACKS(), "redis-topologies ls"),
+        (Remedy.DOCKER_LOGS(LOCAL_HOST, "node"), "docker logs node"),
+    ],
+)
+def test_the_advice_of_a_refusal_finds_the_stack_as_the_refused_command_did(advice, command, monkeypatch, capfd):
+    def refuse(stack: StackOption, _as_json: JsonOption = False):
+        raise CheckFailed(f"{stack} refuses", advice)
+
+    monkeypatch.setattr(_command, "project_of", lambda *_: None)
+    monkeypatch.setattr(_chosen_stack, "chosen_stack", lambda _, name: name)
+    assert exit_code(refuse, ["--stack", "shop", "--project", "app", "--json"]) == 10
+    text, data = capfd.readouterr().err.splitlines()
+    assert text == f"shop refuses; run `{command}`"
+    assert [step["command"] for step in json.loads(data)["advice"]] == [command]
 
 
 def test_a_command_in_a_users_text_is_no_advice():

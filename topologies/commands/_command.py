@@ -58,6 +58,7 @@ def stack_of(context: typer.Context, name: str | None) -> Stack:
     from topologies.commands._chosen_stack import chosen_stack  # noqa: PLC0415 - slow, and --help needs no Docker
 
     name = context.obj if name is None else name
+    _named_stacks.append(name)
     return chosen_stack(project_of(context, name), name)
 
 
@@ -88,6 +89,8 @@ def _project_options(
 PROJECT_OPTIONS = ("project", "pulumi_stack", "outputs")
 _locating_options: list[str] = []
 """Those of them that the running command was given, with their values."""
+_named_stacks: list[str | None] = []
+"""The values of --stack that the running command has resolved."""
 
 
 def _add_project_options(command: Any) -> None:
@@ -144,6 +147,7 @@ def exit_code(
     """Run a command within `around`; returns its exit code, and prints one message to stderr after an error."""
     set_verbose(False)
     _locating_options.clear()
+    _named_stacks.clear()
     report = partial(_report, as_json="--json" in arguments or bool(os.environ.get(JSON_ERRORS)))
     try:
         with around():
@@ -151,7 +155,7 @@ def exit_code(
             sys.stdout.flush()
     except ToolkitError as error:
         log.error("%s: %s", type(error).__name__, error)
-        return report(advised(error), error.exit_code)
+        return report(advised(error).located(next(iter(_named_stacks), None), _locating_options), error.exit_code)
     except typer.TyperException as error:
         message = error.format_message().rstrip(".")
         return report(message if message.startswith("Usage:") else f"{message}; see {name} --help", ExitCode.USAGE)

@@ -71,12 +71,12 @@ def require_running(container: str, engine: str) -> None:
     except FileNotFoundError:
         raise Unreachable("docker is not on PATH; install it, or use --host with a client of your own") from None
     except subprocess.TimeoutExpired:
-        raise Unreachable("the Docker engine did not answer within 20 s", Remedy.DOCKER(None, "info")) from None
+        raise Unreachable("the Docker engine did not answer within 20 s", Remedy.DOCKER(engine, "info")) from None
     if answer.returncode != 0:
         raise Unreachable(f"container {container} cannot be inspected: {' '.join(answer.stderr.split())}")
     if answer.stdout.strip() != "true":
         raise Unreachable(
-            f"container {container} is not running", Remedy.DOCKER_LOGS(None, container), Remedy.UP(when="to start it")
+            f"container {container} is not running", Remedy.DOCKER_LOGS(engine, container), Remedy.UP(when="to start it")
         )
 
 

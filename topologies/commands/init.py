@@ -22,7 +22,7 @@ def main(
     """Write a short, commented spec to NAME.yaml. An existing file is never overwritten."""
     if topology.lower() not in TOPOLOGIES:
         raise UsageError(f"--topology is {topology!r}, which is no topology; use one of {', '.join(TOPOLOGIES)}")
-    file = spec_file(name)
+    file = spec_file(name, *(() if topology == "standalone" else ("--topology", topology)))
     up = Remedy.UP(None, str(file), when="to use it")
     try:
         with file.open("x", encoding="utf-8") as opened:
@@ -34,12 +34,14 @@ def main(
     make_console().print(f"wrote {file}; edit it if you like, then start the stack:\n  {up.command()}", soft_wrap=True)
 
 
-def spec_file(name: str) -> Path:
-    """The file for `shop`, `shop.yaml` or `redis/shop`. Raises UsageError unless its name is that of a stack."""
+def spec_file(name: str, *options: str) -> Path:
+    """The file for `shop`, `shop.yaml` or `redis/shop`. Raises UsageError unless its name is that of a stack.
+
+    `options` are those of the command, which its advice repeats.
+    """
     file = Path(name if name.endswith(SUFFIXES) else f"{name}.yaml")
     if not STACK_NAME.fullmatch(file.stem):
         similar = re.sub(r"[^a-z0-9]+", "-", Path(name).stem.lower())[:40].strip("-") or "shop"
-        raise UsageError(
-            f"{name!r} is no stack name, which has up to 40 lower-case letters, digits and hyphens", Remedy.INIT(None, similar)
-        )
+        again = Remedy.INIT(None, str(file.parent / similar), *options)
+        raise UsageError(f"{name!r} is no stack name, which has up to 40 lower-case letters, digits and hyphens", again)
     return file

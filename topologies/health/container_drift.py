@@ -41,12 +41,13 @@ def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
 
 def _endpoint_drift(inventory: Inventory, entry: EndpointEntry) -> Iterator[Drift]:
     """An endpoint holds no data, so a changed one is simply created again."""
-    live = live_container(docker_client(inventory.engine_address(entry.docker_host)).api.inspect_container(entry.container))
+    engine = inventory.engine_address(entry.docker_host)
+    live = live_container(docker_client(engine).api.inspect_container(entry.container))
     if not entry.address:  # Docker chooses it
         live["networks"] = re.sub(r" [0-9.]+", " ", live["networks"])
     for fact, wanted in declared_endpoint(inventory, entry, MEMORY_MIB).items():
         if live[fact] != wanted:
-            yield Drift(entry.name, fact, wanted, live[fact], obsolete="" if fact == "state" else entry.container)
+            yield Drift(entry.name, fact, wanted, live[fact], obsolete="" if fact == "state" else entry.container, engine=engine)
 
 
 def _drift_of(containers: Containers, node: NodeEntry, is_answering: bool) -> Iterator[Drift]:

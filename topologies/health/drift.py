@@ -24,7 +24,7 @@ class Drift:
     """One difference from the declared state. `node` is empty if it concerns the whole stack.
 
     `is_known` is False if the live value could not be read. `obsolete` names a container that `up` creates again only when
-    it is gone.
+    it is gone, and `engine` is the address of its Docker engine.
     """
 
     node: str
@@ -33,10 +33,11 @@ class Drift:
     live: str
     is_known: bool = True
     obsolete: str = ""
+    engine: str | None = None
 
     def advice(self, stack: str) -> tuple[Advice, ...]:
         if self.obsolete:
-            return Remedy.DOCKER(None, "rm", "--force", self.obsolete), Remedy.UP(stack, when="after that")
+            return Remedy.DOCKER(self.engine, "rm", "--force", self.obsolete), Remedy.UP(stack, when="after that")
         return (Remedy.UP(stack) if self.is_known else Remedy.LOGS(stack, self.node),)
 
     def __str__(self) -> str:

@@ -24,6 +24,7 @@ from topologies.backup.repository.stale_locks import remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect
 from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
+from topologies.next_steps import Remedy
 
 
 def verify(job: JobContext, request: protocol.Verify) -> Verification:
@@ -149,15 +150,18 @@ def _checks(job: JobContext, read_data: bool) -> Iterator[BackupCheck]:
     damaged = {entry.id: why for entry in complete if (why := job.damage(entry))}
     against = "; ".join(f"{name} is damaged: {why}" for name, why in damaged.items())
     yield BackupCheck(
-        "whole", not damaged, against or "no backup is known to be damaged", "redis-topologies backup create, then verify"
+        "whole",
+        not damaged,
+        against or "no backup is known to be damaged",
+        f"{Remedy.CREATE_BACKUP(job.stack).command()}, then verify",
     )
     yield _newest(job, [entry for entry in complete if entry.id not in damaged])
     proven = [entry for entry in complete if entry.is_proven and entry.id not in damaged]
     text = f"{proven[-1].id} was verified" if proven else "no sound backup was ever verified"
-    yield BackupCheck("verified", bool(proven), text, "redis-topologies backup verify latest")
+    yield BackupCheck("verified", bool(proven), text, f"redis-topologies backup verify latest --stack {job.stack}")
     exported = job.home.status().get("exported")
     text = "the key was exported" if exported else "nobody can read these backups without the volume of this machine"
-    yield BackupCheck("key", bool(exported), text, "redis-topologies backup export-key")
+    yield BackupCheck("key", bool(exported), text, f"redis-topologies backup export-key --stack {job.stack}")
 
 
 def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
@@ -167,18 +171,17 @@ def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:
 
 def _archive(job: JobContext, arguments: tuple[str, ...]) -> BackupCheck:
     """Whether the archive's repository is sound, and what can be restored from it."""
+    hint = f"does the backup agent run? {Remedy.STATUS(job.stack).command()}"
     try:
         repository = archive_repository(job)
         if not repository.exists():
-            return BackupCheck("archive", False, "it has no repository yet", "does the backup agent run? redis-topologies status")
+            return BackupCheck("archive", False, "it has no repository yet", hint)
         _check_repository(repository, arguments)
         found = restorable(ArchiveRepository(repository, job.stack, job.owner).load().archives.values())
     except ToolkitError as error:
         return BackupCheck("archive", False, str(error), "seconds from before may be lost; the next rewrite begins a new base")
     if not found:
-        return BackupCheck(
-            "archive", False, "no second can be restored from it", "does the backup agent run? redis-topologies status"
-        )
+        return BackupCheck("archive", False, "no second can be restored from it", hint)
     since, until = (datetime.fromtimestamp(second, UTC).isoformat() for second in found[-1])
     return BackupCheck("archive", True, f"its repository is sound and holds every second from {since} to {until}")
 
@@ -193,17 +196,23 @@ def _check_repository(repository: Repository, arguments: tuple[str, ...]) -> Non
 
 def _newest(job: JobContext, complete: list[BackupEntry]) -> BackupCheck:
     if not complete:
-        return BackupCheck("newest", False, "there is no complete backup", "redis-topologies backup create")
+        return BackupCheck("newest", False, "there is no complete backup", Remedy.CREATE_BACKUP(job.stack).command())
     if suspicion := job.suspicion(complete[-1]):
         return BackupCheck("newest", False, explain_suspect(job.stack, complete[-1].id, suspicion))
     now = datetime.now(UTC)
     if is_ahead(complete[-1].at, now):
         return BackupCheck(
-            "newest", False, f"the clock went back: {complete[-1].id} is dated later than now", "redis-topologies backup create"
+            "newest",
+            False,
+            f"the clock went back: {complete[-1].id} is dated later than now",
+            Remedy.CREATE_BACKUP(job.stack).command(),
         )
     age = (now - complete[-1].at).total_seconds()
     limit = job.settings.objectives.rpo_seconds
     text = f"{complete[-1].id} is {age:.0f} s old" + (f", backup.objectives.rpo_seconds is {limit:g}" if limit else "")
     return BackupCheck(
-        "newest", limit is None or age <= limit, text, "redis-topologies backup create; is the schedule often enough?"
+        "newest",
+        limit is None or age <= limit,
+        text,
+        f"{Remedy.CREATE_BACKUP(job.stack).command()}; is the schedule often enough?",
     )

@@ -45,7 +45,7 @@ def require_writable(access: Access, shards: TargetShards) -> None:
             if not refusals:
                 return
             if not wait.pause(refusals[0]):
-                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed", Remedy.STATUS())
+                raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed", Remedy.STATUS(access.inventory.stack))
 
 
 def require_disk(access: Access, data_bytes: Mapping[str, float]) -> None:

@@ -8,10 +8,10 @@ from ipaddress import IPv4Network
 
 from topologies.backup.docker_objects import agent_container, file_server_container
 from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
-from topologies.next_steps import Remedy, advised
+from topologies.next_steps import Advice, Remedy, advised
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.endpoints import planned_endpoints
-from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan
+from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
@@ -264,7 +264,9 @@ def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
             for reason in of_more_databases(plan, volume):
                 yield advised(
                     f"{nodes[volume.name].name} is stopped, so it cannot say which of its databases hold keys: {reason}",
-                    Remedy.DOCKER(None, "start", nodes[volume.name].container, then="this command again"),
+                    Remedy.DOCKER(
+                        _engine_of(plan, nodes[volume.name]), "start", nodes[volume.name].container, then="this command again"
+                    ),
                 )
     reasons = {nodes[volume.name].name: reason for volume in known for reason in _unreadable(plan, volume)}
     if not reasons:
@@ -284,9 +286,15 @@ def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
             ),
         )
     else:
-        removal = Remedy.DOCKER(None, "rm", "--force", *(node.container for node in lost), when="to delete these replicas first")
-        yield advised(
-            "the other nodes can still go back",
-            removal,
-            Remedy.DELETE_VOLUMES(None, *(node.volume for node in lost), when="after that", gives_up="their copies"),
-        )
+        yield advised("the other nodes can still go back", *_removals(plan, lost))
+
+
+def _removals(plan: Plan, replicas: Sequence[PlannedNode]) -> Iterator[Advice]:
+    for engine in dict.fromkeys(_engine_of(plan, node) for node in replicas):
+        there = [node for node in replicas if _engine_of(plan, node) == engine]
+        yield Remedy.DOCKER(engine, "rm", "--force", *(node.container for node in there), when="to delete these replicas first")
+        yield Remedy.DELETE_VOLUMES(engine, *(node.volume for node in there), when="after that", gives_up="their copies")
+
+
+def _engine_of(plan: Plan, node: PlannedNode) -> str | None:
+    return plan.spec.hosts[node.docker_host].docker if plan.spec.hosts else None
