@@ -15,7 +15,7 @@ jobs:
         row: [1, 2, 3, 4, 5, 6, 7, 8]
         column: [1, 2, 3, 4, 5, 6, 7, 8]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0}  # tests of upgrades check out earlier releases
       - run: .ci/in-debian make test-full PART="$((INDEX + 1))/$TOTAL"
         env:

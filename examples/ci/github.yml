@@ -15,11 +15,11 @@ jobs:
       PROJECT: infrastructure
       DRILLS: crash-primary switchover
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0}
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with: {python-version: "3.13"}
-      - uses: pulumi/actions@v6
+      - uses: pulumi/actions@v7
       - run: |
           python -m venv "$PROJECT/.venv"
           "$PROJECT/.venv/bin/pip" install --quiet --requirement "$PROJECT/requirements.txt"
@@ -29,9 +29,9 @@ jobs:
         if: always() && hashFiles('reports/comment.md') != ''
         run: gh pr comment ${{ github.event.number }} --edit-last --create-if-none --body-file reports/comment.md
         env: {GH_TOKEN: "${{ github.token }}"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with: {name: drills, path: reports}
-      - uses: mikepenz/action-junit-report@v5
+      - uses: mikepenz/action-junit-report@v6
         if: always()
         with: {report_paths: "reports/*/junit.xml"}
