@@ -31,6 +31,7 @@ PLUGIN_MIRRORS = "PULUMI_PLUGIN_DOWNLOAD_URL_OVERRIDES"
 VERSION_SECONDS = 30
 PROBE_SECONDS = 5
 DOWNLOAD_SECONDS = 900
+APOLOGY = "We're sorry, but it looks like something might have gone wrong"
 INSTALLER = """
 import subprocess, sys
 from pulumi.automation import PulumiCommand
@@ -233,7 +234,7 @@ def _download_problem() -> str | None:
 
 
 def _run(command: Sequence[str], seconds: float) -> str:
-    """The output of a command. Raises OSError with its last line when it fails, and after `seconds`."""
+    """The output of a command. Raises OSError with its reason when it fails, and after `seconds`."""
     log.debug("running %s", " ".join(command))
     environment = {**os.environ, "PULUMI_SKIP_UPDATE_CHECK": "true"}
     try:
@@ -245,5 +246,13 @@ def _run(command: Sequence[str], seconds: float) -> str:
         raise OSError(f"no result within {seconds:g} s") from None
     if done.returncode != 0:
         log.debug("exit code %d:\n%s%s", done.returncode, done.stdout, done.stderr)
-        raise OSError((done.stderr.strip() or done.stdout.strip() or f"exit code {done.returncode}").splitlines()[-1])
+        raise OSError(_reason(done.stderr.strip() or done.stdout.strip() or f"exit code {done.returncode}"))
     return done.stdout
+
+
+def _reason(output: str) -> str:
+    """The errors in a failed command's output, or else its last line. Pulumi's installer ends every failure with an apology."""
+    plain = re.sub(r"\x1b\[[\d;]*m", "", output).partition(APOLOGY)[0]
+    lines = [line.strip().rstrip(".") for line in plain.splitlines() if line.strip()] or ["no reason given"]
+    errors = [found[0] for line in lines if (found := re.search(r"(curl: |^tar\b.*: |^gzip: |^error: ).*", line))]
+    return "; ".join(dict.fromkeys(errors)) or lines[-1]

@@ -1,6 +1,8 @@
 """Finding and installing Pulumi. The CLI and the download site are local stand-ins; Automation API's installer is real."""
 
 import os
+import re
+import shlex
 import socket
 from importlib.metadata import version
 from pathlib import Path
@@ -115,6 +117,24 @@ def test_a_failed_download_says_why_and_leaves_nothing_behind(tmp_path, site):
     with pytest.raises(Unreachable, match=r"could not be downloaded: .*curl: not found"):
         provide_pulumi(print)
     assert list((tmp_path / "cache").iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("said", "reason"),
+    [
+        (
+            "  % Total\n\r  0     0 --:--:--     0curl: (6) Could not resolve host: github.com\n"
+            "\x1b[31;1merror: failed to download pulumi.tar.gz\x1b[0m\n       check your internet and try again",
+            "curl: (6) Could not resolve host: github.com; error: failed to download pulumi.tar.gz",
+        ),
+        ("+ Extracting\ncp: error writing 'bin/pulumi': No space left", "cp: error writing 'bin/pulumi': No space left"),
+    ],
+)
+def test_a_failed_download_gives_its_cause_and_not_the_installers_last_words(site, said, reason):
+    last_words = f"{install.APOLOGY} during installation.\nIf you need help, please join us in our chat"
+    script(site / "install.sh", f"#!/bin/sh\nprintf %s {shlex.quote(said)} {shlex.quote(chr(10) + last_words)}; exit 1\n")
+    with pytest.raises(Unreachable, match=re.escape(f"could not be downloaded: {reason}. ")):
+        provide_pulumi(print)
 
 
 def test_a_download_that_hangs_is_ended(monkeypatch):
