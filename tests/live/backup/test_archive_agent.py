@@ -303,4 +303,6 @@ def test_a_check_looks_at_the_archive_too(stack: Stack, server: RestServer | Non
     if server:
         return
     in_repository(stack, "cd /repository/point-in-time/data && mkdir /tmp/data && cp -a . /tmp/data && rm */*")
-    stack.script("backup", "check").failed(10).says("BAD archive: the repository at /repository/point-in-time is damaged")
+    stack.script("backup", "check").failed(10).says(
+        f"BAD archive: the repository at volume {repository_volume(stack.name)}/point-in-time is damaged"
+    )

@@ -309,6 +309,19 @@ def test_a_failure_of_restic_becomes_a_sentence_and_a_code(code: int, words: str
     assert "/repository" in str(error)
 
 
+@pytest.mark.parametrize("mounted", ["/srv/backups", "volume redis-shop-repository"])
+def test_messages_name_the_place_that_the_user_has_and_not_its_mount_point(mounted):
+    archive = Repository("/repository/point-in-time", Path("/nowhere"), None, mounted=mounted).without_cache()
+    assert f"at {mounted}/point-in-time is full" in str(archive.explain(1, "write: no space left on device", "backup"))
+    assert f"open {mounted}/config: I/O" in str(archive.explain(1, "open /repository/config: I/O error", "backup"))
+    remote = Repository("rest:https://host/repository", Path("/nowhere"), None, mounted=mounted)
+    assert remote.place == remote.location
+
+
+def test_an_interruption_that_an_earlier_release_has_stored_is_told_in_words():
+    assert manifest((), state="failed", reason="KeyboardInterrupt").reason == "the run was interrupted"
+
+
 def test_a_prune_that_finds_no_room_is_not_told_to_prune() -> None:
     words = "unable to create lock in backend: write: no space left on device"
     assert "backup prune" in str(REPOSITORY.explain(1, words, "backup"))

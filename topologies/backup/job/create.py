@@ -13,7 +13,7 @@ from topologies.backup.job.shard_snapshots import ShardSnapshots
 from topologies.backup.job.snapshot_stream import StreamBroken
 from topologies.backup.job.source_nodes import NodeReport, ask_nodes, choose_sources, slots_served
 from topologies.backup.repository.catalogue import MANIFEST_FILE, tags_of
-from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, skew_seconds
+from topologies.backup.repository.manifest import INTERRUPTED, Manifest, ShardRecord, gaps, skew_seconds
 from topologies.backup.repository.restic import Repository
 from topologies.errors import Busy, CheckFailed, ToolkitError
 from topologies.progress import Report
@@ -114,13 +114,17 @@ def store_manifest(repository: Repository, manifest: Manifest, owner: str) -> st
     return repository.store_text(MANIFEST_FILE, manifest.model_dump_json(indent=1), tags)
 
 
+def _reason(failure: BaseException) -> str:
+    return INTERRUPTED if isinstance(failure, KeyboardInterrupt) else str(failure) or type(failure).__name__
+
+
 def _manifest(
     inventory: Inventory, backup_id: str, began: float, nodes: dict[str, NodeReport | ToolkitError],
     snapshots: ShardSnapshots, shard_count: int, settings: BackupSettings, failure: BaseException | None,
 ) -> Manifest:  # fmt: skip
     versions = sorted({one.info.version for one in nodes.values() if isinstance(one, NodeReport)})
     records = _in_order(snapshots.records)
-    reason = None if failure is None else str(failure) or type(failure).__name__
+    reason = None if failure is None else _reason(failure)
     return Manifest(
         id=backup_id,
         state="failed" if reason else "complete",

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from topologies.backup.docker_objects import LOCAL
+from topologies.backup.docker_objects import LOCAL, repository_volume
 from topologies.backup.job.protocol import JobSetup, Watch
 from topologies.backup.repository.catalogue import LATEST, MANIFEST_FILE, BackupEntry, entries, find, made_by
 from topologies.backup.repository.folder_owner import give_to_owner
@@ -38,7 +38,8 @@ class JobContext:
             ca_file = self.home.folder / CA_FILE
             self.home.write(CA_FILE, self.settings.ca)
         home = self.home
-        return Repository(location, home.password_file, home.folder / cache, home.secrets, ca_file, self._give_to_owner)
+        mounted = self.settings.repository if self.settings.is_folder else f"volume {repository_volume(self.stack)}"
+        return Repository(location, home.password_file, home.folder / cache, home.secrets, ca_file, self._give_to_owner, mounted)
 
     def _give_to_owner(self) -> None:
         if not self.settings.is_folder:

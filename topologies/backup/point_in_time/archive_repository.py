@@ -56,7 +56,7 @@ class ArchiveRepository:
         others = {one.tags["stack"] for one in self._repository.snapshots(ANSWER_SECONDS) if "stack" in one.tags}
         if others and self._stack not in others:
             raise CheckFailed(
-                f"the archive at {self._repository.location} belongs to stack {', '.join(sorted(others))}; give stack "
+                f"the archive at {self._repository.place} belongs to stack {', '.join(sorted(others))}; give stack "
                 f"{self._stack} a backup.repository of its own, for which another folder is enough"
             )
 

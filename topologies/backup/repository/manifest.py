@@ -4,13 +4,14 @@ from collections.abc import Container
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field
+from pydantic import BaseModel, ConfigDict, Field, field_validator
 
 from topologies.servers.replies import SLOT_COUNT, Slots, format_slots, slot_total, uncovered
 from topologies.stack.inventory import Topology
 
 MANIFEST_VERSION = 1
 _ID = "%Y%m%dT%H%M%S.%f"
+INTERRUPTED = "the run was interrupted"
 State = Literal["complete", "failed"]
 
 
@@ -78,6 +79,12 @@ class Manifest(_Record):
         replicated = self.topology != "standalone" and self.spec.get("replicas") != 0
         backlog = int(self.parameters.get("data", {}).get("repl-backlog-size", "0")) if replicated else 0
         return max(0, shard.used_memory_bytes - backlog)
+
+    @field_validator("reason")
+    @classmethod
+    def _in_words(cls, reason: str | None) -> str | None:
+        """Releases up to 0.5 have stored the name of the exception."""
+        return INTERRUPTED if reason == "KeyboardInterrupt" else reason
 
     @property
     def keys(self) -> int:

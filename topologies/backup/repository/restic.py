@@ -7,6 +7,7 @@ arguments. Exit codes: https://restic.readthedocs.io/en/stable/075_scripting.htm
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import threading
@@ -17,6 +18,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.resource_limits import is_left_to_servers
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.next_steps import Remedy, advised
@@ -65,17 +67,27 @@ class Repository:
 
     `secrets` returns further environment variables (object store, REST server) each time, because they may be stored later.
     `cache` is restic's cache folder. `ca_file` holds the certificates with which the server is checked, instead of the system's.
-    `after_write` is called after each command that may have created files, even if it failed.
+    `after_write` is called after each command that may have created files, even if it failed. `mounted` is the user's name for
+    the folder or volume that a container sees at LOCAL.
     """
 
     def __init__(
         self, location: str, password_file: Path, cache: Path | None, secrets: Callable[[], Mapping[str, str]] = dict[str, str],
-        ca_file: Path | None = None, after_write: Callable[[], None] = lambda: None,
+        ca_file: Path | None = None, after_write: Callable[[], None] = lambda: None, mounted: str = LOCAL,
     ) -> None:  # fmt: skip
         self.location = location
         self.ca_file = ca_file
         self.after_write = after_write
         self._password_file, self._cache, self._secrets = password_file, cache, secrets
+        self._mounted = mounted
+
+    @property
+    def place(self) -> str:
+        """The location for messages."""
+        return self._as_user_knows(self.location)
+
+    def _as_user_knows(self, text: str) -> str:
+        return re.sub(rf"(?<!\S){LOCAL}\b", lambda _: self._mounted, text)
 
     def secret(self, name: str) -> str:
         """One of the `secrets`; empty when it is not stored."""
@@ -83,7 +95,7 @@ class Repository:
 
     def without_cache(self) -> "Repository":
         """The same repository without restic's cache, which would hide damage."""
-        return Repository(self.location, self._password_file, None, self._secrets, self.ca_file, self.after_write)
+        return Repository(self.location, self._password_file, None, self._secrets, self.ca_file, self.after_write, self._mounted)
 
     @property
     def _environment(self) -> dict[str, str]:
@@ -148,7 +160,7 @@ class Repository:
         self.run("forget", *entries, seconds=seconds)
         if kept := set(entries).intersection(self.run("list", "snapshots", "--no-lock", seconds=seconds).split()):
             raise Unreachable(
-                f"the repository at {self.location} did not delete {len(kept)} of {len(entries)} entries that are not needed any "
+                f"the repository at {self.place} did not delete {len(kept)} of {len(entries)} entries that are not needed any "
                 "more; is it append-only? Allow deleting there, or see docs/guide/backup.md"
             )
 
@@ -166,7 +178,7 @@ class Repository:
             if any(NO_BUCKET in sentence for sentence in errors):
                 raise self.explain(NO_REPOSITORY, "", arguments[0]) from None
             raise Unreachable(
-                f"the repository at {self.location} did not answer within {seconds:g} s: "
+                f"the repository at {self.place} did not answer within {seconds:g} s: "
                 f"{'; '.join(errors[-1:]) or 'it reported nothing'}; is its server running?"
             ) from None
         finally:
@@ -242,33 +254,33 @@ class Repository:
 
     def explain(self, code: int, output: str, doing: str) -> ToolkitError:
         """The error to raise for a failure of restic."""
-        errors = "; ".join(_errors_in(output)) or f"code {code}"
+        errors = self._as_user_knows("; ".join(_errors_in(output))) or f"code {code}"
         if code == NO_REPOSITORY:
-            return NoRepository(f"there is no backup repository at {self.location} yet", Remedy.CREATE_BACKUP())
+            return NoRepository(f"there is no backup repository at {self.place} yet", Remedy.CREATE_BACKUP())
         if code == WRONG_PASSWORD:
             return Unreachable(
-                f"the repository at {self.location} has another password than this stack. Former passwords of the stack are "
+                f"the repository at {self.place} has another password than this stack. Former passwords of the stack are "
                 "kept, see docs/guide/backup.md",
                 Remedy.STORE_SECRET(None, "password", when="with the right one on stdin"),
             )
         if code == LOCKED:
             return Busy(
-                f"the repository at {self.location} is locked by another process: {errors}; try again when it has ended "
+                f"the repository at {self.place} is locked by another process: {errors}; try again when it has ended "
                 "(an abandoned lock is removed when it is 30 minutes old)"
             )
         if "no space left" in errors.lower():
             prune = advised("some room", Remedy.PRUNE_BACKUPS(when="to delete backups that have expired"))
             cure = "a few megabytes there by other means" if doing in ("forget", "prune") else prune
-            return Unreachable(f"the repository at {self.location} is full; free ", cure)
+            return Unreachable(f"the repository at {self.place} is full; free ", cure)
         is_away = any(mark in errors.lower() for mark in AWAY)
         if doing in ("check", "dump") and not is_away and any(mark in errors for mark in DAMAGE):
-            return CheckFailed(f"the repository at {self.location} is damaged: {errors}")
+            return CheckFailed(f"the repository at {self.place} is damaged: {errors}")
         if "permission denied" in errors.lower() and self.location.startswith("/"):
             errors += (
                 ". With userns-remap, rootless Docker or NFS, a container's root is another user on the host: let that user "
                 "write to the folder, or set backup.repository to `volume`"
             )
-        return Unreachable(f"restic {doing} failed on the repository at {self.location}: {errors}")
+        return Unreachable(f"restic {doing} failed on the repository at {self.place}: {errors}")
 
 
 class Upload:
@@ -322,7 +334,7 @@ class Upload:
         for reader in self._readers:
             reader.join()
         if self._seconds is not None and code == -signal.SIGKILL:
-            return Unreachable(f"the repository at {self._repository.location} did not take an entry within {self._seconds:g} s")
+            return Unreachable(f"the repository at {self._repository.place} did not take an entry within {self._seconds:g} s")
         output = (self._lines.get("err", b"") + b"\n" + self._lines.get("out", b"")).decode(errors="replace")
         return self._repository.explain(code, output, "backup")
 

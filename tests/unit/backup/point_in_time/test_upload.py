@@ -79,7 +79,7 @@ class Memory:
         for entry in entries:
             del self.entries[entry]
 
-    location = "/repository/point-in-time"
+    location = place = "/repository/point-in-time"
 
     def snapshots(self, _seconds: float, **tags: str) -> list[RepositoryEntry]:
         return [one for one, _, _ in self.entries.values() if tags.items() <= one.tags.items()]
