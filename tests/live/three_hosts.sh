@@ -5,6 +5,9 @@
 #   three_hosts.sh lose N FOLDER   host N dies at once, with all its containers
 #   three_hosts.sh shut_down N FOLDER  its engine stops cleanly, as at a shutdown, and then its link goes down
 #   three_hosts.sh restart N FOLDER  it starts again
+#   three_hosts.sh serve_ssh FOLDER   each host runs sshd for the user deploy, with the files in FOLDER/ssh, from now on
+#   three_hosts.sh drop_ssh N FOLDER  the SSH connections of host N end
+# The hosts whose numbers are in DOCKER_28 at `up` run the Docker of other_engine.sh.
 # With THREE_HOSTS=1 they are at 10.99.1.11 … 13, beside those of somebody else.
 # Needs root, dockerd, iptables, iproute2, openssl.
 set -euo pipefail
@@ -14,6 +17,7 @@ NUMBERS=$(seq "${HOSTS_COUNT:-3}")
 # A machine that lost its power needs this long to boot. A swarm gives a host up after 15 to 17 s, and one that is back at that very
 # moment can stay down for it (docs/limits.md).
 BOOT_SECONDS=20
+OTHER_DEBIAN="$(dirname "$0")/other_engine.sh"
 address() { echo "$NET.1$1"; }
 on() { DOCKER_CERT_PATH="$1/certs" docker --tlsverify -H "tcp://$(address "$2"):2376" "${@:3}"; }
 
@@ -32,28 +36,68 @@ certify() {
 }
 
 start() {
-    local folder="$2/h$1"
-    mkdir -p "$folder"
+    local folder="$2/h$1" debian=()
+    mkdir -p "$folder/run"
+    [ -f "$folder/daemon.json" ] || cp /etc/docker/daemon.json "$folder/" 2>/dev/null || echo '{}' >"$folder/daemon.json"
+    [ ! -f "$folder/is-28" ] || debian=(bash "$OTHER_DEBIAN" within "$2" "$folder/run")
     # The pid of a killed engine may have been reused.
     if [ -f "$folder/pid" ] && grep -qsF -- "$folder/pid" "/proc/$(cat "$folder/pid")/cmdline"; then return; fi
     # Remove the pid files, as a reboot would: a reused pid could also be mistaken for containerd.
     rm -f "$folder/pid" "$folder/exec/containerd/containerd.pid"
     # nsenter, not `ip netns exec`, which hides the cgroup mounts.
-    setsid nsenter --net="/run/netns/rt$ENVIRONMENT-h$1" dockerd --data-root "$folder/data" --exec-root "$folder/exec" --pidfile "$folder/pid" \
+    setsid nsenter --net="/run/netns/rt$ENVIRONMENT-h$1" "${debian[@]}" \
+        dockerd --config-file "$folder/daemon.json" --data-root "$folder/data" --exec-root "$folder/exec" --pidfile "$folder/pid" \
         --tlsverify --tlscacert "$2/certs/ca.pem" --tlscert "$2/certs/cert.pem" --tlskey "$2/certs/key.pem" \
-        -H "tcp://$(address "$1"):2376" >>"$folder/log" 2>&1 </dev/null &
+        -H "tcp://$(address "$1"):2376" -H "unix://$folder/run/docker.sock" >>"$folder/log" 2>&1 </dev/null &
     local deadline=$((SECONDS + 90))
     until on "$2" "$1" info >/dev/null 2>&1; do
         [ $SECONDS -lt $deadline ] || { tail "$folder/log"; exit 1; }
         sleep 0.3
     done
+    chmod 666 "$folder/run/docker.sock" # the two Debians have different groups
+    [ ! -d "$2/ssh" ] || start_ssh "$1" "$2"
 }
 
+start_ssh() {
+    local run="$2/h$1/run" deadline=$((SECONDS + 30))
+    chmod 755 "$run"
+    install -d -m 755 "$run/sshd"
+    install -m 644 "$2/ssh/authorized_keys" "$run/"
+    rm -f "$run/sshd.pid"
+    setsid nsenter --net="/run/netns/rt$ENVIRONMENT-h$1" bash "$OTHER_DEBIAN" within "$2" "$run" /usr/sbin/sshd -D -E /run/sshd.log \
+        -f "$2/ssh/sshd_config" -h "$2/ssh/host_key" -o AuthorizedKeysFile=/run/authorized_keys >>"$run/sshd.log" 2>&1 </dev/null &
+    until [ -f "$run/sshd.pid" ]; do
+        [ $SECONDS -lt $deadline ] || { tail "$run/sshd.log"; exit 1; }
+        sleep 0.05
+    done
+}
+
+# kill_ssh N PATTERN: the processes in that host's namespace whose names match.
+kill_ssh() {
+    local pid
+    for pid in $(ip netns pids "rt$ENVIRONMENT-h$1" 2>/dev/null); do
+        if grep -qsx "$2" "/proc/$pid/comm"; then kill -KILL "$pid" 2>/dev/null || true; fi
+    done
+}
+drop_ssh() { kill_ssh "$1" sshd-session; }
+stop_ssh() { kill_ssh "$1" 'sshd.*'; }
+
+serve_ssh() {
+    local i
+    bash "$OTHER_DEBIAN" prepare
+    for i in $NUMBERS; do
+        stop_ssh "$i"
+        start_ssh "$i" "$1"
+    done
+}
+
+# A host with latency has a bridge of its own; see docker_hosts.py.
 connect() {
-    local space="rt$ENVIRONMENT-h$1" link="rt$ENVIRONMENT-vh$1"
+    local space="rt$ENVIRONMENT-h$1" link="rt$ENVIRONMENT-vh$1" bridge="rt$ENVIRONMENT-far$1"
+    [ -e "/sys/class/net/$bridge" ] || bridge=$BRIDGE
     ip netns add "$space"
     ip link add "$link" type veth peer name eth0 address "02:00:00:00:02:0$1" netns "$space"
-    ip link set "$link" master "$BRIDGE" up
+    ip link set "$link" master "$bridge" up
     ip -n "$space" addr add "$(address "$1")/24" dev eth0
     ip -n "$space" link set eth0 up
     ip -n "$space" link set lo up
@@ -69,6 +113,10 @@ up() {
     iptables -I FORWARD -i "$BRIDGE" -o "$BRIDGE" -j ACCEPT
     certify "$1"
     local i
+    for i in ${DOCKER_28:-}; do
+        bash "$OTHER_DEBIAN" prepare
+        install -D /dev/null "$1/h$i/is-28"
+    done
     for i in $NUMBERS; do
         connect "$i"
         start "$i" "$1"
@@ -79,6 +127,7 @@ up() {
 lose() {
     ip link set "rt$ENVIRONMENT-vh$1" down
     echo $(($(date +%s) + BOOT_SECONDS)) >"$2/h$1/booted"
+    stop_ssh "$1"
     local pid
     pid="$(cat "$2/h$1/pid")"
     for shim in $(pgrep -f -- "$2/h$1/exec" || true); do pkill -KILL -P "$shim" || true; done
@@ -90,6 +139,7 @@ lose() {
 shut_down() {
     local pid
     pid="$(cat "$2/h$1/pid")"
+    stop_ssh "$1"
     kill -TERM "$pid"
     while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
     ip link set "rt$ENVIRONMENT-vh$1" down
@@ -116,6 +166,7 @@ cron() {
 
 empty_and_stop() {
     local pid
+    stop_ssh "$1"
     on "$2" "$1" ps -aq | while read -r container; do on "$2" "$1" rm -f "$container" >/dev/null </dev/null; done || true
     pid="$(cat "$2/h$1/pid")"
     kill "$pid" 2>/dev/null || true
