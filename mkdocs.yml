@@ -100,6 +100,7 @@ nav:
           - decisions/rolling-replacement.md
           - decisions/scaling.md
           - decisions/encryption.md
+          - decisions/ssh.md
           - decisions/parameters-and-drift.md
           - decisions/moving-slots.md
           - decisions/backups.md

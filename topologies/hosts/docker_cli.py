@@ -4,7 +4,7 @@ import os
 from collections.abc import Iterable
 
 from topologies.errors import InvalidInput
-from topologies.hosts.docker_client import address_of, endpoint_of, is_local
+from topologies.hosts.docker_client import address_of, endpoint_of, is_local, relayed
 from topologies.hosts.docker_context import DEFAULT_CONTEXT, context_endpoint, is_same_address
 from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.spec.host_names import LOCAL_HOST
@@ -20,7 +20,7 @@ def docker_command(host: str = LOCAL_HOST) -> list[str]:
     registry for locally built images.
     """
     endpoint = endpoint_of(host)
-    address = endpoint.address
+    address = relayed(endpoint.address)
     bypass_proxy_for_engine(address)
     kept = KEPT if is_local(address) else (*KEPT, *KEPT_FOR_TCP)
     unset = [word for name in sorted(os.environ) if name.startswith("DOCKER_") and name not in kept for word in ("-u", name)]

@@ -2,12 +2,14 @@
 
 import os
 import re
+import shutil
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
@@ -15,15 +17,18 @@ import docker
 import requests
 from docker.errors import APIError, DockerException, TLSParameterError
 from docker.utils import kwargs_from_env
+from docker.utils.socket import frames_iter
 
 from topologies.errors import Unreachable
 from topologies.hosts import podman
 from topologies.hosts.docker_context import DockerEndpoint, chosen_endpoint
 from topologies.hosts.http_proxy import bypass_proxy_for_engine
-from topologies.hosts.ssh_forwarding import SOCKET, forward, last_error
 from topologies.next_steps import Remedy
 from topologies.real_time import monotonic
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.ssh.destination import parse_address
+from topologies.ssh.http_messages import FAILURE_HEADER
+from topologies.ssh.shared_relays import relay_socket
 
 if TYPE_CHECKING:  # the models are slow to import, and every first `pulumi up` loads this module
     from topologies.spec.fields.stack import HostSpec
@@ -44,6 +49,20 @@ def endpoint_of(host: str) -> DockerEndpoint:
 
 def address_of(host: str = LOCAL_HOST) -> str:
     return endpoint_of(host).address
+
+
+def relayed(address: str) -> str:
+    """The address that a client connects to: for ssh://, the socket of this command's relay. Raises Unreachable."""
+    if not address.startswith(SSH):
+        return address
+    if shutil.which("ssh") is None:
+        raise Unreachable(f"ssh is not on PATH, and the Docker engine at {address} needs it")
+    try:
+        return f"unix://{relay_socket(parse_address(address))}"
+    except ValueError as error:
+        raise Unreachable(f"{address} is not a valid address: {error}; write ssh://user@machine") from None
+    except OSError as error:
+        raise Unreachable(f"the socket for the Docker engine at {address} cannot be created: {error}; check TMPDIR") from None
 
 
 def use_no_certificates() -> None:
@@ -67,6 +86,10 @@ def is_without_engine() -> bool:
     return address.startswith("unix://") and not Path(address.removeprefix("unix://")).exists()
 
 
+class _SshFailure(requests.ConnectionError):
+    """The relay has answered in place of the engine."""
+
+
 class _Connection(docker.APIClient):
     """An API client that raises Unreachable when the engine stops answering, and translates Podman's responses.
 
@@ -87,8 +110,11 @@ class _Connection(docker.APIClient):
         previous, self._last_request = self._last_request, monotonic()
         if self.address.startswith("tcp://") and self._last_request - previous > IDLE_SECONDS:
             self.get_adapter(str(request.url)).close()
+        relayed(self.address)  # starts the relay again if it has ended
         try:
             response = super().send(request, **options)
+            if FAILURE_HEADER in response.headers:
+                raise _SshFailure(response.json()["message"])
         except requests.RequestException as error:
             if not self.address:
                 raise
@@ -96,6 +122,16 @@ class _Connection(docker.APIClient):
             raise Unreachable(f"the Docker engine at {self.address} stopped answering: {reason}") from None
         self.is_podman = podman.HEADER in response.headers
         return response
+
+    def _read_from_socket(self, response: Any, stream: bool, tty: bool = True, demux: bool = False) -> Any:
+        """The output of `exec`. docker-py reads it from the bare socket, and so loses what arrives with the headers."""
+        if stream or demux:
+            return super()._read_from_socket(response, stream, tty, demux)  # type: ignore[misc]
+        self._raise_for_status(response)  # type: ignore[attr-defined]
+        with closing(response):
+            buffered = response.raw._fp.fp
+            frames = frames_iter(SimpleNamespace(fileno=buffered.fileno, recv=buffered.read1), tty)  # type: ignore[no-untyped-call]
+            return b"".join(data for _, data in frames)
 
     def images(self, *arguments: Any, **options: Any) -> Any:
         found = super().images(*arguments, **options)
@@ -155,7 +191,7 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
     bypass_proxy_for_engine(address)
     environment = {**os.environ, **endpoint.variables}
     if address.startswith(SSH):
-        environment = {"DOCKER_HOST": f"unix://{forward(address) / SOCKET}"}
+        environment = {"DOCKER_HOST": relayed(address)}
     try:
         _require_listener(address)
         # The constructor asks the engine for its API version.
@@ -168,7 +204,7 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
                 f"this user may not use the Docker engine at {address}; run as root, or join the group that owns the socket"
             ) from None
         if address.startswith(SSH):
-            reason = last_error(address).rstrip(".") or "no answer"
+            reason = error.__cause__ if isinstance(error.__cause__, _SshFailure) else "no answer"
             raise Unreachable(
                 f"no Docker engine answers at {address}: {reason}",
                 Remedy.DOCKER(address, "info", when="to see whether it answers without a question"),

@@ -25,6 +25,7 @@ from topologies.pulumi_cli.failures import error_of
 from topologies.pulumi_cli.install import provide_pulumi
 from topologies.pulumi_cli.provider_errors import provider_message
 from topologies.pulumi_cli.terminal import exit_code, run_visibly
+from topologies.ssh.shared_relays import with_shared_relays
 
 log = logging.getLogger(__name__)
 
@@ -72,14 +73,8 @@ class Workspace:
         return provide_pulumi(lambda line: print(line, file=sys.stderr, flush=True)).environment
 
     def _environment(self, variables: Mapping[str, str] | None) -> dict[str, str]:
-        return {
-            **FEWER_COLLECTIONS,
-            **os.environ,
-            **self._cli_variables,
-            **self.variables,
-            **(variables or {}),
-            EMPTY_VARIABLE: "",
-        }
+        inherited = {**FEWER_COLLECTIONS, **os.environ, **self._cli_variables}
+        return with_shared_relays({**inherited, **self.variables, **(variables or {}), EMPTY_VARIABLE: ""})
 
     def run(
         self,

@@ -1,12 +1,12 @@
 import socketserver
 import threading
+from http.client import parse_headers
 from pathlib import Path
 
 import pytest
 
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import docker_client
-from topologies.hosts.ssh_forwarding import ssh_command
 from topologies.spec.host_names import LOCAL_HOST
 
 
@@ -37,29 +37,30 @@ def test_ssh_never_asks_and_its_reason_is_told(monkeypatch: pytest.MonkeyPatch, 
         docker_client("ssh://deploy@machine:2222")
     arguments = (tmp_path / "arguments").read_text()
     assert "BatchMode=yes" in arguments
-    assert arguments.endswith("-l deploy -p 2222 -- machine docker system dial-stdio\n")
+    assert arguments.endswith("-l deploy -p 2222 -- machine\n")
 
 
-@pytest.mark.parametrize(
-    ("address", "machine"),
-    [
-        ("ssh://deploy@Rack1-A", "Rack1-A"),
-        ("ssh://Rack1-A:22/", "Rack1-A"),
-        ("ssh://deploy@2:22", "2"),
-        ("ssh://deploy@[FE80::1]:22", "FE80::1"),
-    ],
-)
-def test_ssh_gets_the_name_of_the_machine_as_it_is_written(address: str, machine: str) -> None:
-    assert ssh_command(address)[-2:] == ["--", machine]
+def test_an_invalid_ssh_address_is_named():
+    with pytest.raises(Unreachable, match="ssh://deploy@:22 is not a valid address: it names no machine"):
+        docker_client("ssh://deploy@:22")
 
 
-def test_an_engine_is_used_through_the_connection_that_ssh_makes(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    program = tmp_path / "ssh"
-    answer = 'HTTP/1.1 200 OK\\r\\nContent-Type: application/json\\r\\nContent-Length: 21\\r\\n\\r\\n{"ApiVersion":"1.41"}'
-    program.write_text(f"#!/bin/sh\nhead -c 20 >/dev/null\nprintf '{answer}'\n")
-    program.chmod(0o755)
-    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    assert docker_client("ssh://other").api.api_version == "1.41"
+def test_output_of_exec_that_arrives_with_the_headers_is_not_lost(tmp_path):
+    answers = [
+        b"HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n\1\0\0\0\0\0\0\2hi\2\0\0\0\0\0\0\1!",
+        b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 21\r\n\r\n{"ApiVersion":"1.41"}',
+    ]
+
+    class Engine(socketserver.StreamRequestHandler):
+        def handle(self):
+            self.rfile.readline()
+            self.rfile.read(int(parse_headers(self.rfile).get("Content-Length", 0)))
+            self.wfile.write(answers.pop())
+
+    with socketserver.UnixStreamServer(str(tmp_path / "engine"), Engine) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        assert docker_client(f"unix://{tmp_path}/engine").api.exec_start("id") == b"hi!"
+        server.shutdown()
 
 
 def test_an_engine_that_stops_answering_is_named(tmp_path: Path) -> None:

@@ -7,10 +7,10 @@ import pulumi
 import pulumi_docker as docker
 
 from topologies.hosts.docker_client import SSH, address_of, is_local, is_podman
-from topologies.hosts.ssh_forwarding import OPTIONS
 from topologies.plan.nodes import Plan
 from topologies.pulumi_cli.workspace import EMPTY_VARIABLE
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.ssh.destination import OPTIONS
 
 
 def ignoring_on_podman(opts: pulumi.ResourceOptions, *inputs: str) -> pulumi.ResourceOptions:

@@ -1,0 +1,39 @@
+"""Takes the place of `ssh` for Pulumi's Docker provider, which runs that for each connection.
+
+It connects its input and output to the command's relay. Every other call goes to the real `ssh`.
+"""
+
+import contextlib
+import os
+import socket
+import sys
+import threading
+
+from topologies.ssh.destination import parse_arguments
+from topologies.ssh.http_messages import PIECE_BYTES
+from topologies.ssh.shared_relays import relay_socket, without_stand_in
+
+FAILED = 255
+"""The exit code of `ssh` for its own errors."""
+
+
+def main() -> None:
+    try:
+        if (destination := parse_arguments(sys.argv[1:])) is None:
+            os.execvpe("ssh", ["ssh", *sys.argv[1:]], without_stand_in(os.environ))  # noqa: S606 - no shell
+        relay = socket.socket(socket.AF_UNIX)
+        relay.connect(str(relay_socket(destination)))
+        threading.Thread(target=_upload, args=(relay,), daemon=True).start()
+        while data := relay.recv(PIECE_BYTES):
+            sys.stdout.buffer.write(data)
+            sys.stdout.flush()
+    except OSError as error:
+        print(f"ssh: {error}", file=sys.stderr)
+        sys.exit(FAILED)
+
+
+def _upload(relay: socket.socket) -> None:
+    with contextlib.suppress(OSError):  # the main thread notices that the relay has closed the connection
+        while data := os.read(0, PIECE_BYTES):
+            relay.sendall(data)
+        relay.shutdown(socket.SHUT_WR)
