@@ -17,12 +17,14 @@ from topologies.hosts import network_probe, owned_objects
 from topologies.hosts.container import ROOT, ContainerDescription, run_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
-from topologies.hosts.swarm import DOWN
+from topologies.hosts.swarm import DOWN, NOT_WITH_SWARM, settings_against_swarm
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.spec.fields.stack import HostSpec
 
 PURPOSE = "host-check"
 OLDEST_ENGINE = (20, 10)
+SWARM_VOLUMES = (23, 0)
+"""From this version on, an engine asks its swarm's leader about volumes, and fails if that is older."""
 CLOCK_SECONDS = 2.0
 """Tolerated clock skew. Certificates, logs and drills compare times across hosts."""
 
@@ -34,6 +36,7 @@ class HostFacts:
     `problem` is why its engine is unreachable. `swarm` is the id of the swarm that it manages, `member` its node id there.
     `clock_seconds` is how far its clock is ahead of this machine's. `has_address`: it has the address given in the spec.
     `counts_as_down`: its swarm takes it for down. `blocked` lists the failed network probes by destination host.
+    `against_swarm` lists its engine's settings that rule a swarm out.
     """
 
     name: str
@@ -44,6 +47,7 @@ class HostFacts:
     swarm_state: str = "inactive"
     lacks_leader: bool = False
     counts_as_down: bool = False
+    against_swarm: tuple[str, ...] = ()
     memory_bytes: int = 0
     clock_seconds: float = 0.0
     has_image: bool = False
@@ -79,6 +83,7 @@ def _read(name: str, host: HostSpec, image: str) -> HostFacts:
             swarm_state=str((info.get("Swarm") or {}).get("LocalNodeState") or "inactive"),
             lacks_leader=lacks_leader(info),
             counts_as_down=bool(swarm) and client.api.inspect_node(member)["Status"]["State"] == DOWN,
+            against_swarm=settings_against_swarm(info),
             memory_bytes=int(info["MemTotal"]),
             clock_seconds=clock_seconds,
             has_image=bool(client.api.images(image)),
@@ -135,6 +140,7 @@ def find_host_problems(facts: Sequence[HostFacts], plan: Plan) -> Iterator[HostP
             yield HostProblem(one.name, one.problem, f"`docker -H {docker_host} info` must work without a question")
     for one in answering:
         yield from _own_problems(one, plan)
+    yield from _mixed_versions(answering)
     yield from _identities(answering, plan)
     yield from _firewalls(answering)
     swarms = {one.swarm for one in answering}
@@ -149,10 +155,24 @@ def find_host_problems(facts: Sequence[HostFacts], plan: Plan) -> Iterator[HostP
         yield HostProblem("", "the hosts have no common swarm", f"run redis-topologies hosts join --stack {plan.stack}")
 
 
+def _version(facts: HostFacts) -> tuple[int, ...]:
+    return tuple(int(part) for part in facts.version.split(".")[:2] if part.isdigit())
+
+
+def _mixed_versions(answering: Sequence[HostFacts]) -> Iterator[HostProblem]:
+    newer = ", ".join(one.name for one in answering if _version(one) >= SWARM_VOLUMES)
+    for one in answering:
+        if newer and OLDEST_ENGINE <= _version(one) < SWARM_VOLUMES:
+            text = f"its Docker engine is {one.version}, so removing a volume on {newer} fails while it leads the swarm"
+            yield HostProblem(one.name, text, "install Docker 23 or newer")
+
+
 def _own_problems(facts: HostFacts, plan: Plan) -> Iterator[HostProblem]:
-    name, version = facts.name, tuple(int(part) for part in facts.version.split(".")[:2] if part.isdigit())
-    if version < OLDEST_ENGINE:
+    name = facts.name
+    if _version(facts) < OLDEST_ENGINE:
         yield HostProblem(name, f"its Docker engine is {facts.version}", "install 20.10 or newer")
+    for setting in facts.against_swarm:
+        yield HostProblem(name, f"its Docker engine uses {setting}, which rules out a swarm", NOT_WITH_SWARM[setting])
     if facts.counts_as_down:
         text = "its Docker engine answers, but the swarm takes it for down, so its containers cannot start"
         yield HostProblem(name, text, "if that lasts for a minute, run `systemctl restart docker` there")

@@ -7,10 +7,10 @@ from typing import Any
 
 from docker.errors import APIError
 
-from topologies.errors import CheckFailed, Unreachable
+from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
-from topologies.next_steps import Remedy
+from topologies.next_steps import Remedy, by_hand
 from topologies.progress import Report
 from topologies.spec.fields.stack import HostSpec
 from topologies.waiting import Wait, wait_until
@@ -25,6 +25,23 @@ NOTICED_SECONDS = 60.0
 LEADER_SECONDS = 30.0
 READY_SECONDS = 60.0
 POLL_SECONDS = 0.5
+NOT_WITH_SWARM = {
+    "live-restore": 'set "live-restore": false in /etc/docker/daemon.json there, and run `systemctl reload docker`',
+    "the nftables firewall back end": 'set "firewall-backend": "iptables" in /etc/docker/daemon.json there, and restart Docker',
+}
+"""Settings with which an engine refuses a swarm, and their remedies."""
+
+
+def settings_against_swarm(info: Mapping[str, Any]) -> tuple[str, ...]:
+    """Those of NOT_WITH_SWARM that an engine has, by `docker info`. Pure.
+
+    A reload can switch live-restore on in a swarm, and the engine then fails at its next start. One that is in a swarm with
+    nftables has a version that allows it.
+    """
+    has_nftables = str((info.get("FirewallBackend") or {}).get("Driver")).startswith("nftables")
+    is_outside = (info.get("Swarm") or {}).get("LocalNodeState") == "inactive"
+    present = (info.get("LiveRestoreEnabled"), has_nftables and is_outside)
+    return tuple(setting for setting, is_present in zip(NOT_WITH_SWARM, present, strict=True) if is_present)
 
 
 def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
@@ -55,7 +72,7 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
                 f"host {name} is in a swarm that it does not manage; promote it to a manager there",
                 Remedy.DOCKER(hosts[name].docker, "swarm", "leave", "--force", when="to take it out instead"),
             )
-    first = next(iter(swarms), next(iter(clients)))
+    name = first = next(iter(swarms), next(iter(clients)))
     try:
         if not swarms:
             clients[first].api.init_swarm(hosts[first].address, default_addr_pool=ADDRESS_POOL, subnet_size=SUBNET_BITS)
@@ -68,11 +85,20 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
                 clients[name].api.join_swarm([f"{hosts[first].address}:{PORT}"], token, advertise_addr=hosts[name].address)
                 report(f"{name} has joined")
     except APIError as error:
-        raise Unreachable(f"the swarm could not be formed: {error.explanation or error}; run the same command again") from None
+        raise _join_failure(name, states[name], error) from None
     _await_ready(clients[first], len(clients))
     for member in outdated_members(clients[first].api.nodes(), {host.address for host in hosts.values()}):
         _remove(clients[first], member)
         report(f"the swarm has forgotten what {_address(member)} was before: the machine or its Docker data is another one now")
+
+
+def _join_failure(host: str, info: Mapping[str, Any], error: APIError) -> ToolkitError:
+    if settings := settings_against_swarm(info):
+        remedies = (by_hand(NOT_WITH_SWARM[setting]) for setting in settings)
+        return CheckFailed(
+            f"host {host} cannot be in a swarm, because its Docker engine uses {' and '.join(settings)}", *remedies
+        )
+    return Unreachable(f"the swarm could not be formed: {error.explanation or error}; run the same command again")
 
 
 def remove_host(others: Mapping[str, HostSpec], lost: HostSpec) -> None:

@@ -1,5 +1,6 @@
 """A cluster on three Docker hosts: the loss of one costs a failover, and the others can be changed meanwhile."""
 
+import json
 from collections.abc import Iterator
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, MOST_LOST, SPEC, Machines, stack_on
 from tests.live.harness import Stack, engine, run_infra
 from tests.live.ledger import Load, lost
+from tests.waiting import wait_until
 from topologies.errors import ExitCode
 
 BACK_SECONDS = 90
@@ -25,6 +27,20 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
 def test_up_asks_for_a_common_swarm_first(stack: Stack) -> None:
     stack.script("hosts", "check").failed(ExitCode.MISSED).says("the hosts have no common swarm")
     stack.script("up").failed().says("the hosts need a common swarm for their network", "redis-topologies hosts join")
+
+
+def test_live_restore_is_named_beforehand_and_its_remedy_works(stack, machines):
+    def switch(is_on):
+        machines.reload("a", {"live-restore": is_on})
+        shown = ("info", "--format={{json .LiveRestoreEnabled}}")
+        wait_until("the reload", lambda: "" if json.loads(machines.docker("a", *shown)) is is_on else "not yet", 30)
+
+    switch(True)
+    try:
+        stack.script("hosts", "check").failed(ExitCode.MISSED).says("a: its Docker engine uses live-restore", "reload docker")
+        stack.script("hosts", "join").failed(ExitCode.MISSED).says("host a cannot be in a swarm", "live-restore")
+    finally:
+        switch(False)  # the next test joins the hosts
 
 
 def test_one_command_joins_the_hosts_and_one_brings_the_stack_up(stack: Stack) -> None:

@@ -23,7 +23,7 @@ def found(*changes: dict[str, object]) -> list[str]:
 
 
 def test_hosts_that_are_ready_have_no_problem() -> None:
-    assert found() == []
+    assert found() == found(*[{"version": "20.10.24"}] * 3) == []
 
 
 @pytest.mark.parametrize(
@@ -31,6 +31,11 @@ def test_hosts_that_are_ready_have_no_problem() -> None:
     [
         ({"problem": "connection refused"}, "a: connection refused"),
         ({"version": "19.3.1"}, "a: its Docker engine is 19.3.1"),
+        (
+            {"version": "20.10.24"},
+            "a: its Docker engine is 20.10.24, so removing a volume on b, c fails while it leads the swarm",
+        ),
+        ({"against_swarm": ("live-restore",)}, "a: its Docker engine uses live-restore, which rules out a swarm"),
         ({"clock_seconds": -90.0}, "a: its clock differs by -90 s from this machine's"),
         ({"memory_bytes": 1024**3}, "a: its nodes may use 1.6 GiB, but it has 1.0 GiB"),
         ({"blocked": {"b": ("TCP 7946", "UDP 4789", LARGE)}}, "a: it cannot reach b at TCP 7946, UDP 4789"),

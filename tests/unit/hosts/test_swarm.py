@@ -58,3 +58,16 @@ def test_a_lost_host_that_the_swarm_knows_by_another_address_is_not_taken_for_fo
         forget(monkeypatch, found)
     assert forget(monkeypatch, found, HOSTS["c"].model_copy(update={"address": "192.168.1.3"})) == ["c"]
     assert forget(monkeypatch, found, HOSTS["c"].model_copy(update={"drained": True})) == [], "the manager is somebody else's"
+
+
+@pytest.mark.parametrize(
+    ("info", "state", "expected"),
+    [
+        ({"LiveRestoreEnabled": False, "FirewallBackend": {"Driver": "iptables+firewalld"}}, "inactive", ()),
+        ({"LiveRestoreEnabled": True}, "active", ("live-restore",)),
+        ({"FirewallBackend": {"Driver": "nftables+firewalld"}}, "inactive", ("the nftables firewall back end",)),
+        ({"FirewallBackend": {"Driver": "nftables"}}, "active", ()),
+    ],
+)
+def test_settings_that_rule_a_swarm_out_are_found(info, state, expected):
+    assert swarm.settings_against_swarm({**info, "Swarm": {"LocalNodeState": state}}) == expected
