@@ -1,8 +1,10 @@
 """Redis topologies as components for any Pulumi program. Their arguments are the fields of a spec, see docs/guide/spec.md."""
 
+import copy
 import hashlib
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Unpack
 
@@ -28,6 +30,7 @@ from topologies.spec.arguments import (
 from topologies.spec.load import spec_from_data
 from topologies.spec.overrides import describe_overrides
 from topologies.stack.deployed_spec import describe_edits, edited_fields
+from topologies.stack.kept import CONVERGENCE_TYPE
 from topologies.stack.program_project import overrides_key, parse_overrides, tell_spec
 from topologies.stack.stack_config import PROJECT
 
@@ -68,10 +71,33 @@ class _Declared(Topology):
                 instance = Instance(self.stack, owner, f"{name}-", others)
                 args = with_continuity(prepare_spec(deployed or spec, instance, is_deployed=deployed is not None))
         _declared[self.stack] = args.plan
-        super().__init__(name, replace(args, passwords=own_passwords), opts)
+        with _protecting_data_alone(self, opts) as own_opts:
+            super().__init__(name, replace(args, passwords=own_passwords), own_opts)
         provider = None if args.plan.spec.hosts else self.get_provider("docker:index/container:Container")
         if isinstance(provider, docker.Provider):
             provider.host.apply(lambda address: require_engine_of_provider(address, name))
+
+
+@contextmanager
+def _protecting_data_alone(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> Iterator[pulumi.ResourceOptions]:
+    """Yield options with which, of the children that are declared in this block, only the convergence inherits `protect`.
+
+    It is never replaced, and Pulumi must delete it before any node or volume. So the stack cannot be destroyed, while nodes can
+    still be replaced, moved and removed.
+    """
+    is_declaring = True
+
+    def unprotect(child: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
+        if not is_declaring or child.resource is component or child.type_ == CONVERGENCE_TYPE:
+            return None
+        unprotected = copy.copy(child.opts)
+        unprotected.protect = False
+        return pulumi.ResourceTransformationResult(child.props, unprotected)
+
+    own = copy.copy(opts or pulumi.ResourceOptions())
+    own.transformations = [unprotect, *(own.transformations or ())]
+    yield own
+    is_declaring = False
 
 
 class Standalone(_Declared):

@@ -27,6 +27,7 @@ docker.Container(
     ),
     networks_advanced=[docker.ContainerNetworksAdvancedArgs(name=cache.network)],
     must_run=True,
+    opts=pulumi.ResourceOptions(delete_before_replace=True),  # its successor has the same name
 )
 
 # For programs with a StackReference, and for commands with --outputs.

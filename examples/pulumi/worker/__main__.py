@@ -26,4 +26,5 @@ docker.Container(
     ),
     networks_advanced=[docker.ContainerNetworksAdvancedArgs(name=connection["network"])],
     must_run=True,
+    opts=pulumi.ResourceOptions(delete_before_replace=True),  # its successor has the same name
 )

@@ -1,5 +1,6 @@
 """The wheel alone in an empty folder: the files and the program of docs/guide/integrate.md, as they stand there."""
 
+import dataclasses
 import json
 import os
 import re
@@ -10,8 +11,9 @@ from typing import Any
 
 import pytest
 
-from tests.live.harness import ROOT, build_image, engine
-from tests.live.programs import IMAGE, Program, own_backend, removed_at_the_end
+from tests.live.harness import ROOT, build_image, engine, fresh_name
+from tests.live.new_user import give_to_user, new_user, wheel_of
+from tests.live.programs import IMAGE, Program, own_backend, remove_components, removed_at_the_end
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.live
@@ -45,7 +47,9 @@ def application(guide: dict[str, str]) -> Iterator[None]:
 
 @pytest.mark.usefixtures("application")
 @pytest.mark.parametrize("user", [pytest.param("root", marks=pytest.mark.full), "nobody"])
-def test_ten_lines_make_a_cluster_and_an_application_that_uses_it(installation: Path, guide: dict[str, str], user: str) -> None:
+def test_twelve_lines_make_a_cluster_and_an_application_that_uses_it(
+    installation: Path, guide: dict[str, str], user: str
+) -> None:
     folder = installation / user
     (folder / "shop").mkdir(parents=True)
     (folder / "home" / ".pulumi").mkdir(parents=True)
@@ -59,7 +63,7 @@ def test_ten_lines_make_a_cluster_and_an_application_that_uses_it(installation: 
     program = Program(folder / "shop", f"t{os.getpid()}", env, USERS[user])
     stack = f"shop-{program.stack}-cache"
 
-    assert len([line for line in guide["python"].splitlines() if line]) <= 10
+    assert len([line for line in guide["python"].splitlines() if line]) <= 12
     program.run("python3", "-m", "venv", ".venv")
     program.run("pip", "install", "--quiet", *map(str, installation.glob("*.whl")))
     program.init()
@@ -70,6 +74,9 @@ def test_ten_lines_make_a_cluster_and_an_application_that_uses_it(installation: 
         status = json.loads(program.run("redis-topologies", "status", "--json"))
         assert (status["stack"], status["state"]) == (stack, "ok")
 
+        program.run("redis-topologies", "rotate", "passwords", "--user", "app", "--grace", "1s")
+        assert engine().containers.get("shop-web").id != web.id
+
         def volumes() -> list[str]:
             return [volume.name for volume in engine().volumes.list(filters={"label": f"redis-topologies.stack={stack}"})]
 
@@ -77,3 +84,42 @@ def test_ten_lines_make_a_cluster_and_an_application_that_uses_it(installation: 
         assert len(volumes()) == 6, "the data is kept"
         program.run("redis-topologies", "down", "--data", "delete")
         assert volumes() == []
+
+
+def test_protect_keeps_the_data_and_lets_nodes_be_replaced_and_removed(installation, guide):
+    for image in ("redis-8.0", "redis-8.8"):
+        build_image(image)
+    user, name = new_user(installation, wheel_of(installation)), fresh_name("own")
+    home, stack = Path(user.env["HOME"]), f"shop-{name}-cache"
+    backend = {key: value for key, value in own_backend(home).items() if key.startswith(("PULUMI_BACKEND", "PULUMI_CONFIG"))}
+    path = f"{home}/venv/bin:{installation}/bin:{user.env['PATH']}"
+    program = dataclasses.replace(user, stack=name, env={**user.env, **backend, "PATH": path})
+    (program.folder / "Pulumi.yaml").write_text(guide["yaml"].replace(", virtualenv: .venv", ""))
+
+    def declare(version, replicas, protect=True):
+        arguments = f"pulumi.ResourceOptions(protect={protect}), replicas={replicas}, engine={{'version': '{version}'}}"
+        (program.folder / "__main__.py").write_text(f"import pulumi, topologies\ntopologies.Replication('cache', {arguments})\n")
+
+    declare("8.0", 2)
+    give_to_user(home)
+    program.init()
+    try:
+        program.up()
+        program.run("redis-topologies", "cli", "SET", "order", "1")
+        declare("8.8", 1)
+        program.up()
+        assert "redis 8.8" in program.run("redis-topologies", "status")
+
+        refused = program.attempt("redis-topologies", "down", "--data", "delete")
+        assert refused.returncode == 64 and "is protected, so nothing was changed" in refused.stderr, refused
+        assert program.attempt("pulumi", "destroy", "--yes", "--skip-preview", "--continue-on-error").returncode
+        (program.folder / "__main__.py").write_text("")
+        assert program.attempt("pulumi", "up", "--yes", "--skip-preview").returncode
+        declare("8.8", 1, protect=False)
+        assert program.run("redis-topologies", "cli", "GET", "order") == "1\n"
+        assert json.loads(program.run("redis-topologies", "status", "--json"))["state"] == "ok"
+
+        program.run("redis-topologies", "up")
+        program.run("redis-topologies", "down", "--data", "delete")
+    finally:
+        remove_components(stack)

@@ -1,6 +1,6 @@
 """Takes a stack down: repairs after an interrupted run, then `pulumi destroy`. Data volumes stay unless they are given up."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
@@ -153,6 +153,7 @@ def take_down_program(
             f"this removes everything that the Pulumi program declares, so leave --stack {name} out; to remove one stack, "
             "change the program and run `pulumi up`"
         )
+    _require_unprotected(home, created.owners)
     if created.owners and data == "keep":  # the checks for data that would be lost log in to the nodes
         home.unlock()
     owners: dict[Stack, str] = {project.by_full_name(stack): owner for stack, owner in created.owners.items()}
@@ -162,6 +163,15 @@ def take_down_program(
         engines = [docker_client(address) for address in created.engines]
         _confirm(owners, engines, data, PREVIEW_ONLY in options or has_yes(options), dry_run)
         return ExitCode.OK if dry_run else _destroy_program(project, owners, engines, data, options)
+
+
+def _require_unprotected(home: PulumiStack, stacks: Iterable[str]) -> None:
+    for stack in stacks:
+        if any(resource.get("protect") for resource in own_resources(home.export(), stack)):
+            raise UsageError(
+                f"stack {stack} is protected, so nothing was changed",
+                Remedy.UP(stack, when="to lift the protection", first="remove `protect=True` from your program"),
+            )
 
 
 def _destroy_program(
