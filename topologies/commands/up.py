@@ -16,6 +16,7 @@ from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
 from topologies.provision.lifecycle.confirmation import require_meant
 from topologies.provision.lifecycle.preview import preview, preview_program
+from topologies.provision.lifecycle.renamed_spec import confirm_second_stack
 from topologies.stack import consent
 from topologies.stack.find_project import project_for_files
 from topologies.stack.intended_stack import note_about
@@ -65,6 +66,7 @@ def main(
         if accept_loss:
             require_meant(target)
         note(note_about(target))
+    confirm_second_stack(target, Path(file) if file else target.spec_file(), yes or dry_run)
     if accept_loss:
         target.home.variables[consent.VARIABLE] = target.name
     return (preview if dry_run else bring_up)(

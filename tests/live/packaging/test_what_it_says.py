@@ -127,3 +127,17 @@ def test_help_tells_similar_commands_apart(user):
         for command in group:
             page = user.run(COMMAND, command, "--help")
             assert [other for other in group if other not in page] == [], page
+
+
+def test_a_renamed_spec_is_noticed_and_its_stack_goes_on(user, stack):
+    other = fresh_name("says")
+    (user.folder / f"{stack}.yaml").rename(user.folder / f"{other}.yaml")
+    try:
+        told = user.attempt(COMMAND, "up", f"{other}.yaml", "--dry-run").stderr
+        assert f"the spec of stack {stack}" in told and f"a second, empty stack, {other}" in told, told
+        user.run(*re.search(r"`(redis-topologies up [^`]+)`", told)[1].split())
+        again = user.attempt(COMMAND, "up", f"{other}.yaml")
+        assert again.returncode == 0 and "second" not in again.stderr, again
+        assert user.run(COMMAND, "cli", "GET", "order") == "1\n"
+    finally:
+        remove_components(other)
