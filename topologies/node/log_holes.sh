@@ -2,30 +2,47 @@
 # hole of zeros, and the file cannot be loaded any more. The server does not count that hole, and a rewrite from its memory removes it.
 # If the server ends before that, the hole is cut out of the file. No write is missing there, because the server has repeated the partial one.
 
-# How much larger the log is than the server says. False while that cannot be compared. The files are measured first, because they grow.
-uncounted_bytes() {
-    local bytes info
+# is_command_end BYTES: false if the log has that many bytes, and no command ends there.
+is_command_end() {
+    local file left=$1 size
+    for file in $(log_files "$DATA"); do
+        size=$(stat -c %s "$file" 2>/dev/null) || return 0
+        [ "$left" -ge "$size" ] || break
+        left=$((left - size))
+    done
+    [ "$left" -ge 2 ] && [ "$left" -lt "${size:-0}" ] || return 0
+    case $(dd if="$file" bs=1 skip=$((left - 2)) count=3 2>/dev/null | tr '\000\r\n' 0RN) in '' | 'RN*' | 'RN#') ;; *) return 1 ;; esac
+}
+
+# `found` or `none`; nothing while the server's count of its log cannot be compared with the files. They are larger than that count if
+# they have a hole, but a busy server outgrows the difference before it answers. Its count then points into the middle of a command.
+look_for_hole() {
+    local bytes info counted
     bytes=$(log_bytes "$DATA")
     info=$(ask monitor 127.0.0.1 "$PORT" INFO persistence)
     case $info in
-        *aof_last_write_status:err*) echo 0 && return ;; # the hole comes with the next write that succeeds
+        *aof_last_write_status:err*) echo none && return ;; # the hole comes with the next write that succeeds
         *aof_enabled:1*aof_rewrite_in_progress:0*aof_rewrite_scheduled:0*aof_current_size:*) ;;
-        *) return 1 ;;
+        *) return ;;
     esac
-    case $info in *aof_base_size:0*) bytes=$((bytes - $(log_bytes "$DATA" '*.base.*'))) ;; esac # see `note_sample`
-    echo $((bytes - $(printf '%s\n' "$info" | field aof_current_size)))
+    counted=$(printf '%s\n' "$info" | field aof_current_size)
+    case $info in *aof_base_size:0*) counted=$((counted + $(log_bytes "$DATA" '*.base.*'))) ;; esac # see `note_sample`
+    if [ "$bytes" -le "$counted" ] && is_command_end "$counted"; then echo none; else echo found; fi
 }
 
-# Asks for one rewrite for each hole, when the disk has room for it. It measures twice, because a rewrite may have ended in between.
+# Asks for one rewrite for each hole, when the disk has room for it. It looks twice, because a rewrite may have ended in between.
+# `log_hole` is `found` until then, and `rewritten` until a look finds none.
 rewrite_log_with_hole() {
-    local hole free_kb
-    [ -e "$DATA/$MANIFEST" ] && ! is_being_restored && hole=$(uncounted_bytes) || return 0
-    [ "$hole" -gt 0 ] || { is_hole_known='' && return; }
-    [ -z "${is_hole_known:-}" ] && hole=$(uncounted_bytes) && [ "$hole" -gt 0 ] || return 0
-    free_kb=$(free_kilobytes)
-    [ "$free_kb" -gt $(($(log_bytes "$DATA") / 1024)) ] && me BGREWRITEAOF | grep -q '^Background' || return 0
-    is_hole_known=yes
-    say "a full disk has left a hole of $hole bytes in the append-only file: rewriting it"
+    [ -e "$DATA/$MANIFEST" ] && ! is_being_restored || return 0
+    case $(look_for_hole),${log_hole:-} in
+        none,*) log_hole='' && return ;;
+        ,* | found,rewritten) return 0 ;;
+    esac
+    log_hole=found
+    [ "$(look_for_hole)" = found ] && [ "$(free_kilobytes)" -gt $(($(log_bytes "$DATA") / 1024)) ] || return 0
+    me BGREWRITEAOF | grep -q '^Background' || return 0
+    log_hole=rewritten
+    say "a full disk has left a hole in the append-only file: rewriting it"
 }
 
 # zeros_at FILE OFFSET: how many zeros stand there before another byte. False if there are none, or nothing follows them.

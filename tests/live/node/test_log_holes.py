@@ -1,21 +1,28 @@
 """A node whose disk was full can load its append-only file again."""
 
+import contextlib
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
+import redis
 
 from tests.explore import disks
 from tests.live.harness import throw_away_stack
+from tests.live.ledger import plain_client
 from tests.live.outages import SETTLE_SECONDS, Outages
 from tests.waiting import wait_until
 
 pytestmark = pytest.mark.full  # a small disk needs root
+REVIEW_SECONDS = 10
 
 
-def await_rewrites(outages, count):
+def await_rewrites(outages, count, seconds=SETTLE_SECONDS):
     def missing():
         info = outages.ask("node-1", "INFO", "persistence")
         return "" if f"aof_rewrites:{count}\r" in info and "aof_rewrite_in_progress:0" in info else info
 
-    wait_until(f"rewrite {count}", missing, SETTLE_SECONDS)
+    wait_until(f"rewrite {count}", missing, seconds)
 
 
 @pytest.fixture(params=[{"version": "7.0"}, {"name": "valkey", "version": "9.1"}], ids=["redis", "valkey"])
@@ -55,6 +62,28 @@ def log_after_a_crash(outages):
 def test_a_running_server_rewrites_the_hole_of_a_partial_write(outages):
     make_room(outages)
     await_rewrites(outages, 2)
+    assert "it is cut out" not in log_after_a_crash(outages)
+
+
+def test_a_busy_server_rewrites_it_too(outages):
+    """While the node compares the file with the server's count, the file grows by more than the hole."""
+    outages.ask("node-1", "CONFIG", "SET", "auto-aof-rewrite-percentage", 0)
+    is_done = threading.Event()
+
+    def write():
+        with plain_client(outages.access) as client:
+            while not is_done.wait(0.001):
+                with contextlib.suppress(redis.ResponseError):  # while the disk is full
+                    client.set("busy", "x" * 10_000)
+
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write)
+        try:
+            make_room(outages)
+            await_rewrites(outages, 2, seconds=3 * REVIEW_SECONDS)
+        finally:
+            is_done.set()
+        writing.result()
     assert "it is cut out" not in log_after_a_crash(outages)
 
 
