@@ -38,6 +38,15 @@ has_left() {
 # "ADDRESS OFFSET" for each online replica. Nodes of a standby announce a name, and are left out.
 online_replicas() { me INFO replication | sed -nE 's/^slave[0-9]+:ip=([0-9][^,]+),.*state=online,offset=([0-9]+),.*/\1 \2/p'; }
 
+# The same for those that answer. Clients must not be paused while another one is waited for.
+answering_replicas() {
+    online_replicas | {
+        local address offset
+        while read -r address offset; do follows_me "$address" && echo "$address $offset" & done
+        wait
+    }
+}
+
 # candidate ADDRESS OFFSET: "PRIORITY IS_TEMPORARY OFFSET ADDRESS", or nothing if it must not take over. Only Sentinel has priorities.
 candidate() {
     local priority=1
@@ -47,9 +56,9 @@ candidate() {
     case " $PEERS " in *" $1 "*) echo "$priority 0 $2 $1" ;; *) echo "$priority 1 $2 $1" ;; esac
 }
 
-# Declared replicas come before temporary ones (topologies/converge/temporary_replicas.py), and then the most advanced first.
+# best_candidate REPLICAS: declared ones come before temporary ones (topologies/converge/temporary_replicas.py), and then the most advanced.
 best_candidate() {
-    online_replicas | {
+    [ -n "$1" ] && printf '%s\n' "$1" | {
         local address offset
         while read -r address offset; do candidate "$address" "$offset" & done
         wait
@@ -59,10 +68,10 @@ best_candidate() {
 # The replicas of a primary that is not confirmed may hold outdated data (confirm.sh). In a cluster, the votes decide.
 is_confirmed() { [ "$TOPOLOGY" = cluster ] || [ "$(me CONFIG GET min-replicas-to-write | tail -n 1)" != "$NOBODY_HAS" ]; }
 
-# Sets `successor`. False while it is worth waiting for one: a replica may still be copying.
+# Sets `answering` and `successor`. False while it is worth waiting for one: a replica may still be copying.
 is_choice_made() {
     local peer
-    is_confirmed && successor=$(best_candidate) && return
+    is_confirmed && answering=$(answering_replicas) && successor=$(best_candidate "$answering") && return
     successor=''
     for peer in $SHARD_PEERS; do follows_me "$peer" && ! is_stopping "$peer" && return 1; done
     return 0
@@ -72,7 +81,7 @@ in_time() { await $((deadline - $(seconds))) "$@"; }
 
 # A replica is marked too, and before its role is read: if it is promoted at this instant, it hands over in its turn.
 hand_over() {
-    local deadline began_ms last_history last_offset replicas voters obstacle
+    local deadline began_ms last_history last_offset answering replicas voters obstacle
     deadline=$(($(seconds) + HANDOVER_SECONDS))
     mark_stopping
     [ -n "$PEERS" ] && [ "$TOPOLOGY" != standalone ] && is_primary 127.0.0.1 || return 0
@@ -81,6 +90,7 @@ hand_over() {
     began_ms=$(now_ms)
     if "hand_over_$TOPOLOGY"; then
         handed_over=yes
+        me CONFIG SET shutdown-timeout 0 >/dev/null # the successor has everything: do not wait for replicas while clients hang here
         say "handed over to $successor in $(($(now_ms) - began_ms)) ms"
     else
         say "stopping without a successor, because $obstacle"
@@ -153,10 +163,8 @@ request_failover() {
 
 hand_over_sentinel() {
     in_time are_sentinels_calm || { obstacle="the sentinels have a failover of their own" && return 1; }
-    # shellcheck disable=SC2086 # one argument for each address
-    pause_for_successor && { lead_failover $replicas || request_failover; } || return
-    # The successor has everything: do not wait for reports of replicas while clients hang on this node.
-    me CONFIG SET shutdown-timeout 0 >/dev/null
+    # shellcheck disable=SC2046 # one argument for each address
+    pause_for_successor && { lead_failover $(printf '%s\n' "$answering" | cut -d ' ' -f 1) || request_failover; }
 }
 
 sentinels_know() {
@@ -191,7 +199,7 @@ may_succeed() { is_synced "$1" && ! is_stopping "$1"; }
 # this node against the successor. This node is saved as a replica last, when the successor is saved as primary.
 # shellcheck disable=SC2034,SC2046,SC2086 # `send` reads reply_seconds; one argument for each address
 hand_over_replication() {
-    local quick_replicas
+    local quick_replicas slow_replicas
     quick_replicas=$(reply_seconds=0.3; for peer in $SHARD_PEERS; do follows_me "$peer" && echo "$peer"; done)
     pause_for_successor || return
     repoint_replicas $quick_replicas
@@ -201,7 +209,9 @@ hand_over_replication() {
     release_endpoints
     me REPLICAOF "$successor" "$LINK_PORT" >/dev/null
     me CONFIG REWRITE >/dev/null
-    repoint_replicas $(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}")
+    slow_replicas=$(printf '%s\n' $SHARD_PEERS $replicas | sort -u | grep -vxF "${quick_replicas:-none}") || return 0
+    [ "$(role_of 127.0.0.1)" != slave ] || me CLIENT UNPAUSE >/dev/null # a replica acknowledges no write
+    repoint_replicas $slow_replicas
 }
 
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }

@@ -197,7 +197,7 @@ GUARDS = {
     "the connection is older than the check":
         Guard("", NEW_CONNECTION, "crash", "sentinel", "beside", FREEZE, "before batch.*NO ONE"),
     "a check expires":
-        Guard("", "is_fresh() { :; }", "handover", "cluster", "deposed", FREEZE, "after request.*106 ROLE"),
+        Guard("", "is_fresh() { :; }", "handover", "cluster", "deposed", FREEZE, "after request.*106 ROLE #2"),
     "a forced election is for a replica of this node":
         Guard("is_synced 'CLUSTER", "true 'CLUSTER", "crash", "cluster", "deposed", FREEZE, "after batch.*108"),
     "a planned election is for a replica of this node":
