@@ -122,7 +122,7 @@ def _forget(states: list[NodeState], inventory: Inventory, gone: Addresses) -> l
     """Reset a sentinel that lists nodes which have left, because they count in its majorities: one sentinel at a time."""
     if inventory.sentinel is None:
         return []
-    former = {state.name: _former(state.sentinel, inventory, gone) for state in states if state.sentinel}
+    former = {state.name: _former(state.name, state.sentinel, inventory, gone) for state in states if state.sentinel}
     for state in states:
         if former.get(state.name) and all(
             _is_complete(other.sentinel, inventory) for other in states if other is not state and other.sentinel
@@ -132,8 +132,12 @@ def _forget(states: list[NodeState], inventory: Inventory, gone: Addresses) -> l
     return []
 
 
-def _former(view: SentinelView, inventory: Inventory, gone: Addresses) -> list[str]:
-    """Nodes that have left, and ports that nodes had before TLS was switched on or off."""
+def _former(name: str, view: SentinelView, inventory: Inventory, gone: Addresses) -> list[str]:
+    """Nodes that have left, and ports that nodes had before TLS was switched on or off.
+
+    A sentinel that has heard its predecessor on a forgotten host lists its own address, where that one never seems to be down.
+    """
+    gone = gone | {inventory.node(name).address}
     present = {(node.address, node.port) for node in inventory.nodes}
     return [
         f"{entry.address}:{entry.port}"

@@ -110,6 +110,14 @@ def test_a_sentinel_that_left_is_forgotten_by_one_after_the_other() -> None:
     assert sent(step(states)) == {"sentinel-1": ["SENTINEL RESET main"]}
 
 
+def test_a_sentinel_forgets_the_predecessor_that_it_has_heard_at_its_own_address() -> None:
+    states, own = watched(SENTINEL), SENTINEL.node("sentinel-2")
+    view = states[own.name].sentinel
+    peers = (*view.peers, SentinelEntry(own.address, own.port, frozenset({"sentinel"})))
+    states[own.name] = NodeState(own.name, sentinel=replace(view, peers=peers))
+    assert sent(step(states)) == {own.name: ["SENTINEL RESET main"]}
+
+
 def test_no_sentinel_is_reset_while_another_misses_somebody() -> None:
     states = with_dead_peer(watched(SENTINEL), "sentinel-1")
     states["sentinel-2"] = sentinel(SENTINEL, "sentinel-2", down=("node-3",))
