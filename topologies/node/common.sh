@@ -54,13 +54,17 @@ send() {
 }
 
 # ask USER HOST PORT COMMAND…: one command, answer on standard output, empty when nobody answers. PORT is the one for plaintext.
-# With a PORT_BASE (network.announce) each node has ports of its own, which follow from its address.
+# With a PORT_BASE each node has ports of its own, which follow from its address. A HOST like ADDRESS:TLS_PORT is a published port.
 # While TLS is being switched off, some nodes no longer offer it, so plaintext is tried next.
 # A command that timed out may have arrived, so it is not sent again. The `timeout` of busybox ends with 143, others with 124.
 ask() {
     local user="$1" to="$2" at="$3" password=''
     shift 3
-    [ -z "${PORT_BASE:-}" ] || [ "$to" = 127.0.0.1 ] || at=$((PORT_BASE + ${to##*.}))
+    case $to in
+        127.0.0.1) ;;
+        *:*) at=$((${to#*:} - ${TLS_PORT_OFFSET:-1})) to=${to%:*} ;;
+        *) [ -z "${PORT_BASE:-}" ] || at=$((PORT_BASE + ${to##*.})) ;;
+    esac
     IFS= read -r password < "$shared/$user.password"
     if [ -n "${TLS:-}" ]; then
         send "$to" $((at + ${TLS_PORT_OFFSET:-1})) --tls --cacert "$shared/ca.crt" "$@"
@@ -140,10 +144,11 @@ certificate_lines() {
 }
 
 # The process title: the stack and node, whether it is closed for a restore (topologies/servers/closed_for_restore.py),
-# and which replication history its files hold completely (kept_files.sh).
+# which hosts the stack has (forgotten.sh), and which replication history its files hold completely (kept_files.sh).
 identity() {
     printf '%s redis-topologies:%s/%s' '{title} {listen-addr} {server-mode}' "$STACK" "$NODE"
     [ ! -s "$DATA/fenced" ] || printf ' closed-for-restore:%s' "$(head -n 1 "$DATA/fenced")"
+    [ -z "${HOSTS:-}" ] || printf ' hosts:%s' "$HOSTS"
     [ -z "${continues:-}" ] || printf ' continues:%s' "$continues"
 }
 

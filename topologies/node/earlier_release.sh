@@ -26,6 +26,13 @@ is_settled() {
     esac
 }
 
+# For health.sh. The tasks that end by themselves carry on. Release 0.5 has one more that does not.
+end_earlier_watcher() {
+    end_task watcher
+    end_task serve_other_site finished
+    true > "$RUN/outdated" # see node.env
+}
+
 # For node.env, which every supervisor reads again when it is told to stop. That of 0.4 also does so after a crash, in a subshell.
 take_over_supervisor() {
     . "$scripts/load.sh"

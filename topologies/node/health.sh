@@ -10,10 +10,10 @@ shared=${config%/*}/$KIND
 . "$scripts/load.sh"
 umask 077
 
-# A watcher outlives this check, so it writes to the container's log.
+# What this check starts outlives it, and so writes to the container's log.
+log=/proc/1/fd/1
+[ -w "$log" ] || log=/dev/null
 restart_watcher() {
-    local log=/proc/1/fd/1
-    [ -w "$log" ] || log=/dev/null
     . "$RUN/variables"
     { say "$1" && start_watcher; } >> "$log" 2>&1
 }
@@ -23,20 +23,31 @@ if [ "${CORE_DUMPS:-}" != yes ]; then
     for pid in $(server_processes); do echo 0 2>/dev/null > "/proc/$pid/coredump_filter"; done
 fi
 
+! is_forgotten || { echo "the stack has forgotten this host" && exit 1; }
 answer=$(ask monitor 127.0.0.1 "$PORT" PING)
 case $answer in
     PONG | LOADING* | MASTERDOWN*) ;;
     *) echo "no answer to PING: ${answer:-nothing}" && exit 1 ;;
 esac
-[ "$KIND" != sentinel ] || { limit_tilt; exit; }
+if [ "$KIND" = sentinel ]; then
+    tune_sentinel || exit
+    [ -z "${HOSTS:-}" ] || has_quorum || { server=$(server_processes) && run_job watch_without_quorum >> "$log" 2>&1; }
+    exit 0
+fi
 
 if [ ! -e "$RUN/variables" ]; then
     . "$scripts/earlier_release.sh"
     ! end_earlier_loops || restart_watcher "this node was started by an earlier release: starting the watcher of the current one"
     exit 0
 fi
+. "$RUN/variables"
+task_state record_offsets # the watcher waits for it, and so cannot wake it
 task_state watcher
 if [ "$state" = dead ]; then
     restart_watcher "the watcher has died: starting it again"
     echo "the watcher had died" && exit 1
+elif [ "$state" = running ] && [ "${watched_with:-}" != "$(scripts_checksum)" ]; then
+    . "$scripts/earlier_release.sh"
+    end_earlier_watcher
+    restart_watcher "the scripts have changed: starting the watcher of the current ones"
 fi

@@ -10,6 +10,7 @@ RUNNING=$DATA/running # exists from a start until a clean stop
 CRASHED=$DATA/crashed # the same file after a run without a clean stop, until monitoring can learn of it
 MOST_KEPT=3
 REVIEW_SECONDS=10
+IDLE_REVIEWS_PER_PRUNE=6
 MOST_RECORDS=50
 
 link_files() {
@@ -171,11 +172,21 @@ signal_to_monitoring() {
     done
 }
 
-# Called once a second beside the server. It asks the server only when its files or its role have changed, or every REVIEW_SECONDS.
+# Called once a second beside the server. It asks the server when its files or its role have changed, and every REVIEW_SECONDS if the
+# sampler has news. Otherwise nothing but the free space of the disk can have changed.
 review_files() {
     local history content received parent
     files_due_in=$((${files_due_in:-0} - 1))
-    [ "$files_due_in" -le 0 ] || has_changed_files || return 0
+    if ! has_changed_files; then
+        [ "$files_due_in" -le 0 ] || return 0
+        if [ -n "${is_reviewed:-}" ] && [ -z "${has_news:-}" ] && [ "${log_hole:-}" != found ]; then
+            files_due_in=$REVIEW_SECONDS idle_reviews=$((${idle_reviews:-0} + 1))
+            [ $((idle_reviews % IDLE_REVIEWS_PER_PRUNE)) -ne 0 ] || prune_kept_files
+            signal_to_monitoring
+            return 0
+        fi
+    fi
+    has_news=''
     if review_pin; then
         files_due_in=$REVIEW_SECONDS
     else # a full sync may be coming, and right after it a switchover, with which the shard forgets this node's history

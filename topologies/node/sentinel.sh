@@ -1,5 +1,6 @@
 # Gives a sentinel its settings.
-LONGEST_TILT_MS=30000 # the server's default
+LONGEST_TILT_MS=30000 LONGEST_REDIAL_MS=15000 # the server's defaults
+SHORTEST_REDIAL_MS=2000
 
 # What it has learnt is kept, and declared settings come last and win.
 write_sentinel_conf() {
@@ -26,15 +27,20 @@ write_sentinel_conf() {
     )"
 }
 
-# A sentinel that has been stalled judges nothing for a while, which it calls TILT. Afterwards it never promotes a replica whose link had
-# been down for ten times down-after by then. So that while must be shorter. No configuration file can set it.
-limit_tilt() {
-    local name value wanted=$LONGEST_TILT_MS present=''
+# Shortens two times that no configuration file can set.
+# - A sentinel that has been stalled judges nothing for a while, which it calls TILT. Afterwards it never promotes a replica whose link
+#   had been down for ten times down-after by then.
+# - It replaces a silent connection only when that has a certain age. Until then it waits for TCP, which retries ever more rarely.
+tune_sentinel() {
+    local name value tilt=$LONGEST_TILT_MS redial=$LONGEST_REDIAL_MS present=''
     while read -r _ name _ value; do
-        [ "$name" != down-after-milliseconds ] || [ $((5 * value)) -ge "$wanted" ] || wanted=$((5 * value))
+        [ "$name" = down-after-milliseconds ] || continue
+        [ $((5 * value)) -ge "$tilt" ] || tilt=$((5 * value))
+        [ $((value / 2)) -ge "$redial" ] || redial=$((value / 2 > SHORTEST_REDIAL_MS ? value / 2 : SHORTEST_REDIAL_MS))
     done < "$shared/service.conf"
-    [ ! -e "$RUN/tilt" ] || read -r present < "$RUN/tilt"
-    [ "$present" != "$wanted" ] || return 0
-    [ "$(me SENTINEL DEBUG tilt-period "$wanted")" = OK ] || { echo "the sentinel does not take its tilt period" && return 1; }
-    mkdir -p "$RUN" && echo "$wanted" > "$RUN/tilt"
+    [ ! -e "$RUN/tuned" ] || read -r present < "$RUN/tuned"
+    [ "$present" != "$tilt $redial" ] || return 0
+    [ "$(me SENTINEL DEBUG tilt-period "$tilt" min-link-reconnect-period "$redial")" = OK ] ||
+        { echo "the sentinel does not take its tilt and reconnect periods" && return 1; }
+    mkdir -p "$RUN" && echo "$tilt $redial" > "$RUN/tuned"
 }

@@ -41,11 +41,8 @@ record_heartbeat() {
     read -r begin < "$RUN/opened" && echo "$1-$begin" 1<> "$HEARTBEAT"
 }
 
-# Runs beside the server.
-serve_other_site() {
-    while may_have_standby && alive; do
-        record_heartbeat crash 2>/dev/null
-        [ ! -e "$DATA/site/link" ] || sh "$scripts/standby.sh" "$config" resume
-        sleep 1
-    done
+# One step of the watcher: standby.sh starts those of its jobs again that a restart or a kill has ended.
+resume_standby_jobs() {
+    [ -e "$DATA/site/link" ] && { [ -e "$DATA/site/fence" ] || [ -e /tmp/standby-follow.pid ]; } || return 0
+    sh "$scripts/standby.sh" "$config" resume
 }

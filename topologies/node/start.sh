@@ -67,6 +67,7 @@ after_crash() {
 umask 077
 mkdir -p "$RUN" || die "cannot create $RUN"
 limit_core_dumps
+stay_down_if_forgotten
 remove_leftovers
 set_aside_files_of_former_node
 if [ "$KIND" = sentinel ]; then
@@ -85,7 +86,7 @@ stopping='' left=''
 server=$!
 trap on_stop TERM INT
 remember server
-[ "$KIND" = sentinel ] || start_watcher
+if [ "$KIND" = sentinel ]; then await 10 tune_sentinel >/dev/null & else start_watcher; fi
 
 # A signal ends `wait` with a status of its own. The server's status is still there, even if it has ended during the trap.
 while :; do

@@ -18,5 +18,5 @@ def host_variables(plan: Plan, node: PlannedNode) -> dict[str, str]:
         for other in elsewhere
         if other.shard == node.shard or other in witnesses
     ]
-    own_ports = [] if node.is_sentinel else [f"@{host}:{node.tls_host_port}" for host in hosts if host != node.host]
+    own_ports = [f"@{host}:{node.tls_host_port}" for host in hosts if host != node.host]
     return {"HOST": node.host, "HOSTS": ",".join(hosts), "OTHERS": " ".join([*others, *own_ports])}

@@ -23,7 +23,7 @@ from topologies.plan.config_files import CONFIG, shared_files
 from topologies.servers.node_connections import Fleet
 from topologies.throwaway import stack as throwaway
 
-RELEASE_0_4 = "da0b7378"
+RELEASES = {"0.4": "da0b7378", "0.5": "db58cc28"}
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ON_VALKEY = pytest.param(VALKEY, id="valkey", marks=pytest.mark.full)
 on_both_engines = pytest.mark.parametrize("engine", [pytest.param(REDIS, id="redis"), ON_VALKEY])
@@ -64,6 +64,17 @@ def log_of(stack: Crashes, name: str) -> str:
 
 def await_log(stack: Crashes, name: str, text: str) -> None:
     wait_until(f"`{text}` in the log of {name}", lambda: "" if text in log_of(stack, name) else "missing", 60, 0.5)
+
+
+def check_health_until(stack: Crashes, name: str, text: str) -> None:
+    """Run the health check, as Docker would within half a minute."""
+    container = stack.stack.container(name)
+
+    def missing() -> str:
+        container.exec_run(container.attrs["Config"]["Healthcheck"]["Test"][1:])
+        return "" if text in log_of(stack, name) else "missing"
+
+    wait_until(f"`{text}` in the log of {name}", missing, 60, 0.5)
 
 
 def crash(stack: Crashes, name: str) -> str:
@@ -184,7 +195,7 @@ def test_dead_watchers_come_back_and_a_segfault_leaves_no_core(create):
     stack.run(first, "kill -KILL $(cat /tmp/node/record_offsets)")
     await_log(stack, first, "the task record_offsets has died")
     stack.run(first, KILL_LOOPS)
-    await_log(stack, first, "the watcher has died")
+    check_health_until(stack, first, "the watcher has died")
     await_watcher(stack, first)
     with stack.crashing(first) as said:
         os.kill(server_process(stack.stack, first), signal.SIGSEGV)
@@ -230,9 +241,9 @@ def test_a_crash_and_a_handover_with_busybox(create, held, engine, topology, tmp
 
 
 @in_release_on_redis
-@pytest.mark.parametrize("topology", ["replication", "sentinel", "cluster"])
-def test_running_nodes_of_0_4_get_the_current_supervisor(create, topology, tmp_path_factory, monkeypatch):
-    folder = check_out(RELEASE_0_4, tmp_path_factory.mktemp("release")) / "topologies/node"
+@pytest.mark.parametrize(("release", "topology"), [("0.4", "replication"), ("0.4", "cluster"), ("0.5", "sentinel")])
+def test_running_nodes_of_earlier_releases_get_the_current_supervisor(create, release, topology, tmp_path_factory, monkeypatch):
+    folder = check_out(RELEASES[release], tmp_path_factory.mktemp("release")) / "topologies/node"
     monkeypatch.setattr(
         throwaway, "shared_files", lambda: {f"scripts/{path.name}": path.read_text() for path in folder.glob("*.sh")}
     )
@@ -242,7 +253,7 @@ def test_running_nodes_of_0_4_get_the_current_supervisor(create, topology, tmp_p
     )
     first = stack.writer()
     for name in stack.data_nodes:
-        await_log(stack, name, "starting the watcher of the current one")
+        check_health_until(stack, name, "starting the watcher of the current one")
     assert int(Path(f"/proc/{server_process(stack.stack, first)}/coredump_filter").read_text(), 16) == 0
     await_watcher(stack, first)
     if topology != "replication":

@@ -48,7 +48,7 @@ mkdir() { write_step mkdir "$@"; }
 send() {
     local address="$1" line
     shift 2
-    [ $# -eq 0 ] || [ "$1" = --pipe ] || { [ "$1" != -r ] || shift 4; step request "$address" "$@"; return; }
+    [ $# -eq 0 ] || [ "$1" = --pipe ] || { [ "$1" != -e ] || shift 5; step request "$address" "$@"; return; }
     if [ $# -eq 0 ]; then set -- batch; else read -r line && step connect "$address" "$line" && set -- commit; fi
     set -- "$1" "$address"
     while read -r line; do set -- "$@" "$line"; done

@@ -50,6 +50,20 @@ def test_the_health_check_reports_a_dead_watcher_and_starts_another(run):
     assert run.stack.takes_writes(run.stack.own)
 
 
+def test_the_health_check_replaces_a_watcher_whose_scripts_have_changed(run):
+    run.run_until(run.is_idle)
+    run.tick()
+    markers = [run.container.root / "tmp/node" / name for name in ("watcher", "record_offsets")]
+    before = {int(marker.read_text()) for marker in markers}
+    with (run.container.root / "config/scripts/links.sh").open("a") as script:
+        script.write("tend_links() { say the new function runs; }\n")
+    assert [health_status(run), health_status(run)] == [0, 0]
+    run.tick()
+    assert run.container.log.count("the scripts have changed") == 1
+    assert "the new function runs" in run.container.log and "has died" not in run.container.log
+    assert not before & run.container.run_until_blocked()
+
+
 @pytest.mark.parametrize("missing", ["declared.conf", "service.conf"])
 def test_a_sentinel_does_not_start_without_its_settings(tmp_path, missing):
     (tmp_path / "sentinel.conf").write_text(learnt := "sentinel monitor main 10.0.0.10 6379 2\n")
