@@ -11,6 +11,7 @@ from topologies import PROGRAM
 from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.data.copy.merge import Findings, Key
+from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
 from topologies.data.kept_folders import delete_folder, mark_merged, merge_folder
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
 from topologies.health.observation import observe
@@ -130,6 +131,8 @@ def _choose(inventory: Inventory, listing: KeptListing, names: Sequence[str] | N
     if not names:
         return listing.undecided
     known = {kept.name: kept for kept in listing.folders}
+    if not known.keys() >= set(names):  # the files of a forgotten host may be days old, so they count only by name
+        known |= {files.name: files for files in list_forgotten_files(inventory)}
     if unknown := [name for name in names if name not in known]:
         raise UsageError(f"no running node has kept {unknown[0]}", Remedy.LIST_KEPT(inventory.stack, when="to see the names"))
     return [known[name] for name in dict.fromkeys(names)]
@@ -167,7 +170,8 @@ def _describe(kept: KeptFiles, findings: Findings, target: str, dry_run: bool) -
         lines += _key_lines("missing" if dry_run else "written, but not found afterwards; run the merge again", findings.missing)
     if findings.different:
         lines += _key_lines("different; the stack keeps its own value", findings.different)
-        lines.append(f"  the kept values are in {kept.container}:{kept.path}, which `docker cp` copies and `replay` loads")
+        where = f" on host {kept.host}" if isinstance(kept, ForgottenFiles) else ""
+        lines.append(f"  the kept values are in {kept.container}:{kept.path}{where}, which `docker cp` copies and `replay` loads")
     if findings.definitions:
         lines.append(f"  {'would be added' if dry_run else 'added'} for Search: {', '.join(findings.definitions)}")
     return [*lines, *(f"  {note}" for note in findings.notes)]

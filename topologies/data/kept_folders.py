@@ -10,10 +10,12 @@ from pathlib import Path, PurePosixPath
 
 from docker.errors import APIError
 
+from topologies.data import forgotten_files
 from topologies.data.copy.merge import Findings, Merge
 from topologies.data.copy.module_state import read_search
 from topologies.data.copy.target_readiness import require_writable
 from topologies.data.copy.target_shards import TargetConnection, connect, disconnect, find_targets
+from topologies.data.forgotten_files import ForgottenFiles
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import DUMP_SECONDS, scratch_server
 from topologies.errors import CheckFailed, NotOurs, Unreachable
@@ -66,11 +68,18 @@ def _await_replicas(primary: TargetConnection) -> None:
 
 def mark_merged(owner: Inventory, kept: KeptFiles) -> None:
     """Record that a person has decided. The node may prune the folder from then on."""
-    _run_in_own(owner, kept, f"cd {shlex.quote(kept.path)} && echo merged > verdict.new && mv verdict.new verdict")
+    script = "echo merged > verdict.new && mv verdict.new verdict"
+    if isinstance(kept, ForgottenFiles):
+        forgotten_files.run_beside(owner, kept, script)
+    else:
+        _run_in_own(owner, kept, f"cd {shlex.quote(kept.path)} && {script}")
 
 
 def delete_folder(owner: Inventory, kept: KeptFiles) -> None:
-    _run_in_own(owner, kept, f"rm -rf {shlex.quote(kept.path)}")
+    if isinstance(kept, ForgottenFiles):
+        forgotten_files.run_beside(owner, kept, "rm -rf appendonlydir dump.rdb pinned")
+    else:
+        _run_in_own(owner, kept, f"rm -rf {shlex.quote(kept.path)}")
 
 
 def _run_in_own(owner: Inventory, kept: KeptFiles, script: str) -> None:
@@ -81,14 +90,20 @@ def _run_in_own(owner: Inventory, kept: KeptFiles, script: str) -> None:
     containers.run(node, script)
 
 
+def _archive(owner: Inventory, kept: KeptFiles) -> Iterator[bytes]:
+    if isinstance(kept, ForgottenFiles):
+        yield from forgotten_files.archive_of(owner, kept)
+    else:
+        yield from StackEngines(owner).of(owner.node(kept.node)).api.get_archive(kept.container, kept.path)[0]
+
+
 @contextmanager
 def _downloaded(owner: Inventory, kept: KeptFiles) -> Iterator[Path]:
     """A copy of the folder that only this user can read. The node's own files are never opened by a server."""
     with tempfile.TemporaryDirectory(prefix="redis-topologies-kept-") as temporary:
         try:
             with tempfile.TemporaryFile(dir=temporary) as packed:
-                chunks, _ = StackEngines(owner).of(owner.node(kept.node)).api.get_archive(kept.container, kept.path)
-                packed.writelines(chunks)
+                packed.writelines(_archive(owner, kept))
                 packed.seek(0)
                 with tarfile.open(fileobj=packed) as archive:
                     unpack_files(archive, Path(temporary))

@@ -5,9 +5,16 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.observations import inventory_of, observed, primary, replica, sentinel
+from topologies.data.forgotten_files import ForgottenFiles
 from topologies.errors import CheckFailed
 from topologies.provision.lifecycle import old_copies as module
-from topologies.provision.lifecycle.old_copies import delete_old_copies, needed_copies, old_copies, require_no_old_copies
+from topologies.provision.lifecycle.old_copies import (
+    delete_old_copies,
+    needed_copies,
+    old_copies,
+    require_no_old_copies,
+    returned_hosts,
+)
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 SHOP = inventory_of("cluster", tls="required", hosts=HOSTS)
@@ -53,6 +60,7 @@ def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatc
     stack = SimpleNamespace(access=lambda: SimpleNamespace(inventory=shop))
     monkeypatch.setattr(module, "volumes_of", lambda *_: (node.volume,))
     monkeypatch.setattr(module, "observe", lambda _: observed(shop, {node.name: primary(node.name)}))
+    monkeypatch.setattr(module, "files_on", lambda *_: ())
     with pytest.raises(
         CheckFailed, match=f"only copy.*rm --force {node.container}`.*`docker -H ssh://old volume rm {node.volume}`"
     ):
@@ -62,3 +70,31 @@ def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatc
     assert deleted == [] and "which stays" in said.pop()
     delete_old_copies(stack, {former: engine}, {(former, node.volume)}, said.append)
     assert deleted == [node.volume] and "with newer data" in said.pop()
+
+
+@pytest.mark.parametrize(
+    ("verdict", "has_stopped", "first"),
+    [
+        ("covered", True, []),
+        ("merged", True, []),
+        ("lacking", True, ["kept merge"]),
+        ("unknown", False, ["docker stop", "kept merge"]),
+    ],
+)
+def test_a_returned_host_is_emptied_only_after_its_writes_are_saved(monkeypatch, verdict, has_stopped, first) -> None:
+    shop = inventory_of("standalone", tls="required", hosts={**HOSTS, "a": {**HOSTS["a"], "drained": True}})
+    (node,) = shop.data_nodes
+    api = SimpleNamespace(address="ssh://a", containers=lambda **_: [])
+    engine = SimpleNamespace(
+        api=api, info=dict, containers=SimpleNamespace(list=lambda **_: [SimpleNamespace(name=node.container)])
+    )
+    files = ForgottenFiles(node.name, node.container, "/data/appendonlydir", 1, verdict, 100, 1, "a", node.volume)
+    monkeypatch.setattr(module, "clients_or_errors", lambda _: {"a": engine})
+    monkeypatch.setattr(module, "volumes_of", lambda *_: (node.volume,))
+    monkeypatch.setattr(module, "managed_swarm", lambda _: "swarm")
+    monkeypatch.setattr(module, "files_on", lambda *_: [files])
+    monkeypatch.setattr(module, "read_from", lambda *_: "" if has_stopped else None)
+    (warning,) = returned_hosts(SimpleNamespace(access=lambda: SimpleNamespace(inventory=shop)), shop)
+    steps = [" ".join((*step.remedy.words, *step.arguments)) for step in warning.advice]
+    lines = {"docker stop": f"docker stop {node.container}", "kept merge": "kept merge a/node-1"}
+    assert steps == [*map(lines.get, first), f"docker volume rm {node.volume}", "hosts resume a"]

@@ -11,11 +11,13 @@ from typing import Any
 from docker.errors import APIError
 
 from topologies.converge.leaving_nodes import takes_no_part
+from topologies.data.forgotten_files import MARK, files_on
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import Observation, observe
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import managed_swarm
-from topologies.next_steps import Advice, Remedy, advised
+from topologies.hosts.volume_files import read_from
+from topologies.next_steps import Advice, Part, Remedy, advised
 from topologies.provision.lifecycle.recovery import volumes_of
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.stack import Stack
@@ -65,6 +67,7 @@ def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
         raise CheckFailed(
             f"host {host} has data of {', '.join(old.node.name for old in found)} from an earlier time, which may be the only "
             "copy",
+            *_unmerged(stack.access().inventory, host, engine),
             *_deletion(engine, found),
             Remedy.UP(stack, when="after that"),
         )
@@ -81,12 +84,35 @@ def returned_hosts(stack: Stack, inventory: Inventory) -> Iterator[str]:
             Remedy.JOIN_HOSTS(stack, when="after that"),
         )
         yield advised(
-            f"host {name} is back, and takes no part in the stack. It has old data of "
-            f"{', '.join(old.node.name for old in found)}",
+            f"host {name} is back, but its nodes run elsewhere. It has old data of {', '.join(old.node.name for old in found)}",
+            *_still_serving(engine, found),
+            *_unmerged(inventory, name, engine),
             *_deletion(engine, found),
             *(() if managed_swarm(engine.info()) else rejoin),
             Remedy.RESUME_HOST(stack, name, when="to use the host again"),
         )
+
+
+def _still_serving(engine: Any, found: Sequence[OldCopy]) -> tuple[Part, ...]:
+    """A node stops by itself, unless it has the scripts of an earlier release or cannot reach the other hosts' ports."""
+    running = engine.containers.list(filters={"volume": [old.volume for old in found]}, ignore_removed=True)
+    names = {old.node.container for old in found}
+    serving = sorted(container.name for container in running if container.name in names and read_from(container, MARK) is None)
+    if not serving:
+        return ()
+    return f". Clients may still write to {', '.join(serving)} there", Remedy.DOCKER(engine.api.address, "stop", *serving)
+
+
+def _unmerged(inventory: Inventory, host: str, engine: Any) -> tuple[Part, ...]:
+    """What the old data has that the stack may lack, and how to bring that back."""
+    try:
+        undecided = [files for files in files_on(inventory, host, engine) if files.is_undecided]
+    except Unreachable as error:
+        return ". It may hold writes that the stack lacks, but ", error
+    if not undecided:
+        return ()
+    merge = Remedy.MERGE_KEPT(inventory.stack, *(files.name for files in undecided), when="to bring the missing keys back")
+    return *(f". The files {files.name} {files.meaning}" for files in undecided), merge
 
 
 def _deletion(engine: Any, found: Sequence[OldCopy]) -> tuple[Advice, ...]:
