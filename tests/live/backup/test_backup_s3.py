@@ -1,7 +1,7 @@
-"""A repository in an object store: moto's S3 server (https://docs.getmoto.org), installed for the time of the test."""
+"""A repository in an object store: the S3 server of SeaweedFS, from conda-forge."""
 
+import json
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -14,35 +14,48 @@ from tests.live.harness import Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import listens, unused_place
 from tests.waiting import wait_until
+from topologies.hosts.images.image_build import find_micromamba
+from topologies.paths import cache_folder
 
-pytestmark = [pytest.mark.live, pytest.mark.full]
+pytestmark = [pytest.mark.full, pytest.mark.release]
 
-MOTO = "moto[server,s3]==5.2.5"
-"""Not among the project's requirements: it brings a good thirty packages for this test alone."""
-LOGIN = {"AWS_ACCESS_KEY_ID": "AKIAEXAMPLE", "AWS_SECRET_ACCESS_KEY": "an example, which moto does not check"}
+SEAWEEDFS = "seaweedfs=4.18"
+INNER_PORTS = (*(f"{server}.port{kind}" for server in ("master", "volume", "filer") for kind in ("", ".grpc")), "s3.port.grpc")
+LOGIN = {"AWS_ACCESS_KEY_ID": "AKIAEXAMPLE", "AWS_SECRET_ACCESS_KEY": "an/example+of-a-secret-key"}
 SPEC: dict[str, Any] = {
     "topology": "cluster", "replicas": 0, "cluster": {"node_timeout_seconds": 2}, "memory": {"maxmemory": "64mb"},
     "replication": {"backlog": "4mb"},
 }  # fmt: skip
 
 
+def seaweedfs() -> Path:
+    folder = cache_folder() / SEAWEEDFS.replace("=", "-")
+    if not (folder / "bin" / "weed").exists():
+        micromamba = find_micromamba()
+        assert micromamba, "SeaweedFS comes from conda-forge, which takes micromamba on PATH"
+        channel = ("--override-channels", "--channel=conda-forge")
+        subprocess.run([micromamba, "create", "--yes", "--quiet", f"--prefix={folder}", *channel, SEAWEEDFS], check=True)
+    return folder / "bin" / "weed"
+
+
 @pytest.fixture(scope="module")
 def bucket(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A bucket that does not exist yet, as a spec names it."""
-    venv = tmp_path_factory.mktemp("moto")
-    subprocess.run([sys.executable, "-m", "venv", str(venv)], check=True)
-    install = subprocess.run([venv / "bin" / "pip", "install", "--quiet", MOTO], capture_output=True, text=True, check=False)
-    if install.returncode != 0:
-        pytest.skip(f"{MOTO} cannot be installed here: {install.stderr.strip().splitlines()[-1]}")
-    host, port = unused_place()
-    with (venv / "log").open("w") as log:
-        server = subprocess.Popen([venv / "bin" / "moto_server", "-H", host, "-p", str(port)], stdout=log, stderr=log)
-    try:
-        wait_until("moto", lambda: "" if listens(host, port) else Path(log.name).read_text() or "no word", 60)
-        yield f"s3:http://{host}:{port}/backups/shop"
-    finally:
-        server.kill()
-        server.wait()
+    """A bucket that does not exist yet, as a spec names it. Its server checks the signature of each request."""
+    folder, (host, port) = tmp_path_factory.mktemp("seaweedfs"), unused_place()
+    keys = dict(zip(("accessKey", "secretKey"), LOGIN.values(), strict=True))
+    (folder / "s3.json").write_text(json.dumps({"identities": [{"name": "shop", "credentials": [keys], "actions": ["Admin"]}]}))
+    inner = [f"-{name}={unused_place()[1]}" for name in INNER_PORTS]
+    command = [
+        seaweedfs(), "server", f"-dir={folder}", "-ip=127.0.0.1", *inner, "-master.telemetry=false",
+        "-master.volumeSizeLimitMB=64", "-volume.max=30",
+        "-s3", f"-s3.ip.bind={host}", f"-s3.port={port}", "-s3.port.iceberg=0", f"-s3.config={folder}/s3.json",
+    ]  # fmt: skip
+    with (folder / "log").open("w") as log, subprocess.Popen(command, cwd=folder, stdout=log, stderr=log) as server:
+        try:
+            wait_until("SeaweedFS", lambda: "" if listens(host, port) else Path(log.name).read_text()[-2000:] or "no word", 120)
+            yield f"s3:http://{host}:{port}/backups/shop"
+        finally:
+            server.kill()
 
 
 @pytest.fixture(scope="module")
@@ -60,6 +73,9 @@ def test_backups_in_a_bucket_are_made_verified_checked_pruned_and_restored(stack
     for name, value in LOGIN.items():  # first: without keys, restic asks the metadata service of the machine's cloud
         stack.script("backup", "secret", name, text=value).ok()
     made(stack)
+    stack.script("backup", "secret", "AWS_SECRET_ACCESS_KEY", text="another key").ok()
+    stack.script("backup", "list").failed().says("signature")
+    stack.script("backup", "secret", "AWS_SECRET_ACCESS_KEY", text=LOGIN["AWS_SECRET_ACCESS_KEY"]).ok()
     ledger = fill(access, "more", 2000)
     before = contents(access)
     newest = made(stack)["id"]
