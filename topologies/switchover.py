@@ -30,7 +30,8 @@ from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSet
 from topologies.waiting import Wait, wait_until
 
 POLL_SECONDS = 0.004
-KEEP_UP_SECONDS = 2.0
+KEEP_UP_SECONDS = 1.0
+"""Once one replica has kept up, the others get this long."""
 CATCH_UP_SECONDS = 5.0
 GOOD_MOMENT_SECONDS = 4.0
 GOOD_AGE_MS = range(560, 680)
@@ -198,12 +199,13 @@ def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observatio
     replicas = [name for name in live_shards(observation, inventory)[switch.shard].replicas if observation.of(name).reachable]
     if switch.old is None or switch.takeover:
         return replace(switch, successors=tuple(map(inventory.node, replicas)))
-    old, wait = switch.old, Wait("the replicas to keep up", KEEP_UP_SECONDS, POLL_SECONDS)
+    old, wait = switch.old, Wait("the replicas to keep up", CATCH_UP_SECONDS, POLL_SECONDS)
     goal = parse_role(fleet.links[old.name].ask("ROLE")).offset
     asked = [switch.to.name] if switch.named else [name for name in replicas if not _unfit(observation.of(name), old)]
     behind = list(map(inventory.node, asked))
-    while (behind := [node for node in behind if (role := _role(fleet, node)) is None or role.offset < goal]) and wait.pause():
-        pass
+    while behind := [node for node in behind if (role := _role(fleet, node)) is None or role.offset < goal]:
+        if (len(behind) < len(asked) and wait.elapsed > KEEP_UP_SECONDS) or not wait.pause():
+            break
     if not (able := [node for node in map(inventory.node, asked) if node not in behind]):
         reason = f"{' and '.join(asked)} cannot keep up with {old.name}, so nothing was changed"
         raise CheckFailed(reason, Remedy.STATUS(inventory.stack))

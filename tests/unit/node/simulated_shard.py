@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace
 
 from tests.unit.clock import FakeClock
-from tests.unit.observations import inventory_of, observed, server
+from tests.unit.observations import inventory_of, observed, sentinel, server
 from topologies import switchover, waiting
 from topologies.errors import CheckFailed, Undetermined, Unreachable
 from topologies.health.observation import NodeState
@@ -42,7 +42,7 @@ hand_over
 
 @dataclass
 class Replica:
-    """It is at `offset` until writes are paused. Then it catches up, unless it is stuck."""
+    """It is at `offset` until writes are paused or `switchover` waits for it. Then it catches up, unless it is stuck."""
 
     offset: int = OFFSET - 1
     is_stuck: bool = False
@@ -57,6 +57,8 @@ class Shard:
     replicas: dict[str, Replica]
     sentinels: tuple[str, ...] = ("OK", "OK", "OK")
     is_paused: bool = False
+    is_awaited: bool = False
+    preferred: str | None = None
     promoted: list[str] = field(default_factory=list)
     lost_writes: bool = False
     refusing: set[str] = field(default_factory=set)
@@ -94,23 +96,27 @@ class Shard:
             case ("REPLICAOF", address, _):
                 self.follows[name] = self.inventory.at(address).name
             case ("SENTINEL", "REPLICAS", _):
-                return [["info-refresh", "580"]]
+                return [self._as_sentinels_see(replica) for replica in self._up()]
+            case ("CONFIG", "SET", "replica-priority", priority):
+                self.preferred = name if priority == switchover.PREFERRED else None
             case ("SENTINEL", "FAILOVER", _):
                 return self._fail_over(name)
         return "PONG" if command == ("PING",) else "OK"
 
-    def _fail_over(self, sentinel):
+    def _fail_over(self, asked):
         """A sentinel that does not answer, or is at work already, promotes a replica too. Each that is asked takes another."""
-        answer = self.answers[sentinel]
+        answer = self.answers[asked]
         if answer != "NOGOODSLAVE":
-            self._promote(
-                max((name for name in self._up() if name not in self.promoted), key=lambda name: self.replicas[name].offset)
-            )
+            left = (name for name in self._up() if name not in self.promoted)
+            self._promote(max(left, key=lambda name: (name == self.preferred, self.replicas[name].offset)))
         if answer == NO_ANSWER:
-            raise Unreachable(f"{sentinel} did not answer within 2 s")
+            raise Unreachable(f"{asked} did not answer within 2 s")
         if answer != "OK":
             raise Refused(answer)
         return answer
+
+    def _as_sentinels_see(self, name):
+        return ["info-refresh", "580", "ip", self._address(name), "slave-priority", "1" if name == self.preferred else "100"]
 
     def _promote(self, name):
         self.lost_writes |= self._offset(name) < OFFSET
@@ -132,7 +138,7 @@ class Shard:
 
     def _offset(self, name):
         replica = self.replicas.get(name)
-        return OFFSET if replica is None or (self.is_paused and not replica.is_stuck) else replica.offset
+        return OFFSET if replica is None or ((self.is_paused or self.is_awaited) and not replica.is_stuck) else replica.offset
 
     def _up(self):
         return [name for name, replica in self.replicas.items() if not replica.is_down]
@@ -186,6 +192,8 @@ def hand_over_in_python(shard, monkeypatch):
     inventory = shard.inventory
     links = {node.name: _link(shard, node.name) for node in inventory.nodes}
     states = {name: NodeState(name, info=server(role(shard.ask(name, "ROLE")))) for name in (PRIMARY, *shard._up())}
+    states |= {name: sentinel(inventory, name) for name, answer in shard.answers.items() if answer != DOWN}
+    shard.is_awaited = True
     monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links)))
     monkeypatch.setattr(switchover, "look", lambda *_: observed(inventory, states))
     monkeypatch.setattr(waiting, "time", shard.clock)

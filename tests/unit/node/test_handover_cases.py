@@ -23,12 +23,16 @@ CASES = {
     "all sentinels refuse": ("sentinel", AHEAD, BEHIND, ("NOGOODSLAVE",) * 3, None),
     "all sentinels are down": ("sentinel", AHEAD, BEHIND, (DOWN,) * 3, None),
 }
+NAMED = {"sentinels may choose any replica, so all must catch up": "node-2"}
+"""`switchover` has the time to tell the sentinels which replica keeps up."""
 
 
 @pytest.mark.parametrize("hand_over", [hand_over_in_shell, hand_over_in_python], ids=["shell", "python"])
 @pytest.mark.parametrize("case", CASES)
 def test_handover(case, hand_over, monkeypatch):
     topology, second, third, sentinels, successor = CASES[case]
+    if hand_over is hand_over_in_python:
+        successor = NAMED.get(case, successor)
     shard = Shard(topology, {"node-2": second, "node-3": third}, sentinels)
     hand_over(shard, monkeypatch)
     assert shard.promoted == ([successor] if successor else [])
