@@ -231,7 +231,13 @@ class KeyFollower:
         """Every shard of a source has the same, so one follower does it."""
         if not (self._copies_indexes and search.has_search(self._mirror.ask)):
             return
-        wanted = search.read_indexes(self._source.ask)
+        try:
+            wanted = search.read_indexes(self._source.ask)
+        except Refused:
+            with suppress(Refused):
+                self._source.ask("FT._LIST")
+                raise CheckFailed(f"the Search indexes of {self._name} cannot be read: allow FT.INFO and FT.SYNDUMP") from None
+            return  # Redis 8 counts FT._LIST as administration; `module_notes` tells the user
         if wanted == self._indexes:
             return
         self._writes += self._indexes is not None

@@ -7,7 +7,7 @@ from typing import Any
 
 from topologies.data.scratch_server import ScratchConnection
 from topologies.migration.source import Source
-from topologies.migration.source_facts import SourceFacts
+from topologies.migration.source_facts import HIDDEN_INDEXES, SourceFacts
 from topologies.migration.source_server import binary_connection
 from topologies.modules import known, search, time_series
 from topologies.modules.known import BUNDLED, KNOWN, Module
@@ -116,7 +116,9 @@ def module_notes(facts: SourceFacts, is_mirrored: bool) -> Iterator[str]:
     yield from known.unchecked(facts.module_versions)
     if time_series.has_counter_fault(facts.module_versions, facts.calls):
         yield f"the source's {time_series.COUNTER_FAULT}. That includes the samples written while the migration runs"
-    if is_mirrored and known.is_loaded(known.SEARCH, facts.module_versions):
+    if is_mirrored and HIDDEN_INDEXES in facts.hidden:
+        yield "this login may not run FT._LIST, so no Search index, alias or dictionary is copied: allow that, or create them"
+    elif is_mirrored and known.is_loaded(known.SEARCH, facts.module_versions):
         yield (
             "only a replica learns Search's aliases and dictionaries, and an index's PHONETIC, EF_RUNTIME and TEMPORARY: they "
             "are not copied from this source, so create them yourself"

@@ -13,6 +13,7 @@ from topologies.servers.replies import Reply, data_memory_bytes, info_fields, it
 
 EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
 """How Redis and Valkey count the hashes with fields that expire, in INFO keyspace."""
+HIDDEN_INDEXES = "its Search indexes"
 OFTEN_DISABLED = (
     "bgrewriteaof", "bgsave", "client", "config", "debug", "del", "eval", "evalsha", "flushall", "flushdb", "keys", "migrate",
     "module", "monitor", "pexpire", "rename", "replicaof", "restore", "save", "script", "shutdown", "slaveof", "sort", "spop",
@@ -79,7 +80,7 @@ def read_facts(source: Source) -> SourceFacts:
                 try:
                     indexes |= set(map(text, items(connection.ask("FT._LIST"))))
                 except Refused:
-                    hidden.append("its Search indexes")
+                    hidden.append(HIDDEN_INDEXES)
             calls.update(count_calls(fields))
             if server != source.primaries[0]:
                 continue

@@ -43,6 +43,20 @@ def with_commands(line: str) -> list[str]:
     return [*(word for word in words if word[0] in "+-"), *_selectors(SELECTOR.findall(line))]
 
 
+def latest_lines(lines: Iterable[str]) -> dict[str, str]:
+    """The last line of each user. One does not count if it only shows what a killed `refuse_unpausable` has left."""
+
+    def others(line: str) -> list[str]:
+        return [word for word in re.split(r"[ ()]+", line) if word and word[1:].lower() not in UNFLAGGED_WRITES]
+
+    latest: dict[str, str] = {}
+    for line in lines:
+        user = line.split()[1]
+        if user not in latest or others(line) != others(latest[user]):
+            latest[user] = line
+    return latest
+
+
 def _selectors(found: Iterable[str]) -> list[str]:
     selectors = [f"({rules})" for rules in found]
     return ["clearselectors", *selectors] if selectors else []
@@ -178,7 +192,7 @@ class SourceWrites:
         def change(name: str) -> None:
             server = self._connections[name]
             present = {text(line).split()[1] for line in items(server.ask("ACL", "LIST"))}
-            lines = {line.split()[1]: line for line in users.get(name, ())}
+            lines = latest_lines(users.get(name, ()))
             changes = [("ACL", "SETUSER", user, *with_commands(line)) for user, line in lines.items() if user in present]
             server.ask_all([*changes, ("ACL", "DELUSER", OWN_USER)])
 

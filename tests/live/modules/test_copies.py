@@ -134,6 +134,9 @@ def test_a_source_refuses_the_writes_of_modules_until_it_is_released(source):
     with source_writes(as_source(source)) as control:
         users = control.read_users()
         control.refuse_unpausable()
+        control.allow({name: [*users[name], *lines] for name, lines in control.read_writers().items()})  # as after a kill
+        assert control.read_users() == users
+        control.refuse_unpausable()
         control.pause()
         with pytest.raises(redis.exceptions.NoPermissionError):  # it would crash the server now
             run(clients[0], "FT.DICTADD d word")
@@ -357,6 +360,14 @@ def test_a_source_without_psync_arrives_with_rules_and_indexes(stack, app, sourc
     assert sorted(run(app, "FT._LIST")[0]) == ["docs", "late", "notes"]
     data.grow(app, 60)
     assert [problem.split(":")[0] for problem in data.problems(app)] == ["FT.SEARCH current @name", "FT.DICTDUMP slang"]
+
+
+@pytest.mark.usefixtures("data")
+def test_a_login_that_may_not_list_indexes_is_told_that_none_is_copied(stack, app, source):
+    run(source.client(), "ACL SETUSER default -psync -sync -ft._list", "CONFIG SET notify-keyspace-events KA")
+    migrate(stack, "run", "--from", source.url, password="").ok()
+    migrate(stack, "cut-over").ok().says("may not run FT._LIST")
+    assert run(app, "FT._LIST", "EXISTS doc:1") == [[], 1]
 
 
 def test_the_way_back_keeps_the_rules_and_indexes_of_the_source(stack, app):
