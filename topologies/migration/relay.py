@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Any
+from typing import Any, Literal
 
 from docker.errors import APIError, DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
@@ -61,7 +61,7 @@ LOG_SECONDS = 1.0
 """Interval between reads of a relay's log, which cost the Docker engine CPU time."""
 KEEP_SECONDS, DONE = 2.0, "-- done --"
 LOG_LINES = 40
-BEGINNING, MOST_BEGINNINGS, MORE_LOG_LINES = "sync: Loading DB in memory", 3, 100
+BEGINNING, MOST_BEGINNINGS, MORE_LOG_LINES = "sync: Loading DB in memory", 3, 300
 """The log message of a full sync, and how many of them in the log's tail indicate a loop."""
 REFUSALS = ("aborted replication", "NOPERM", "unknown command")
 OBSTACLES = ("Unable to AUTH", "RDB format", "Fatal", "no matching module type")
@@ -109,7 +109,7 @@ class Relay:
         """Whether the relay reaches the source, and this machine the relay. Raises like `await_copy` if the relay exits."""
         wait = Wait(f"{self._container.name} to reach the source", ROUTE_SECONDS)
         while True:
-            is_connected = self._line((CONNECTED,))
+            is_connected = any(CONNECTED in line for line in self._log("all"))  # modules log many lines after it
             if self._info() and is_connected:
                 return True
             if (not is_connected and self._line(NOT_CONNECTED)) or not wait.pause():
@@ -195,7 +195,7 @@ class Relay:
         """Whether it has written to its log within so many seconds."""
         return bool(self._container.logs(since=time.time() - seconds))
 
-    def _log(self, lines: int = LOG_LINES) -> list[str]:
+    def _log(self, lines: int | Literal["all"] = LOG_LINES) -> list[str]:
         found: list[str] = self._container.logs(tail=lines).decode(errors="replace").splitlines()
         return found
 

@@ -67,3 +67,10 @@ def test_a_relay_gets_a_free_port_that_linux_gives_to_no_outgoing_connection(mon
         taken.bind(("127.0.0.1", port))
         with pytest.raises(Unreachable, match=f"no port from {port}"):
             relay._free_port()
+
+
+def test_a_relay_has_its_route_however_much_its_modules_have_logged_since(monkeypatch):
+    lines = [f"Non blocking {relay.CONNECTED} the event.", *["<search> Loading"] * 1000]
+    monkeypatch.setattr(Relay, "_info", lambda _: {"loading": "0"})
+    container = SimpleNamespace(name="relay", logs=lambda tail: "\n".join(lines if tail == "all" else lines[-tail:]).encode())
+    assert Relay(container, 1, "", 1).has_route()
