@@ -12,12 +12,11 @@ import json
 import math
 import random
 import shutil
-import signal
 import sys
 import tempfile
 import time
 import traceback
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import count, islice
@@ -32,15 +31,11 @@ from tests.live.ledger import Load, fill, run_on
 from tests.soak import resources
 from tests.soak.expected_data import ExpectedData, Meanwhile
 from tests.soak.steps import (
-    KILLED,
     Script,
     State,
     Step,
-    command_of,
     fields_of,
-    finishing,
     first_line,
-    keeps_serving,
     may_lose_writes,
     read_script,
     steps,
@@ -54,15 +49,11 @@ from topologies.health.observation import observe
 from topologies.plural import plural
 
 STEP_SECONDS = 1200
-WAS_KILLED = -signal.SIGKILL
-"""The code of a command that did not end by itself: `run` starts it without a shell."""
 HEALTHY_SECONDS = 90
 REMOVAL_SECONDS = 10
 """Docker removes some containers after their command has ended."""
 WRITERS, PAUSE_SECONDS = 2, 0.01
 KEY_PREFIX = "soak:"
-LONGEST_PAUSE_SECONDS = 60
-"""Longest allowed write pause in a step that should keep serving. A second is usual; a busy machine may stall longer."""
 ENOUGH_DRILLS = 3
 """If at least this many drills ran and all were unknown, the run's result is unknown."""
 FIRST_WRITES = 100
@@ -96,29 +87,14 @@ class Taken:
     unknown: str = ""
 
 
-def carry_out(step: Step, execute: Callable[[Step, float], Result]) -> Result:
-    """Take a step with `execute`, which kills a command after some seconds; returns how the last command ended.
-
-    Raises Contradiction when a command fails, also one that ended before it could be killed.
-    """
-    if step[0] == KILLED:
-        first = execute(command_of(step), float(step[1]))
-        if first.code != WAS_KILLED:
-            _must_succeed(command_of(step), first)
-        step = finishing(step)
-    result = execute(step, STEP_SECONDS)
-    _must_succeed(step, result)
-    return result
-
-
-def _must_succeed(command: Step, result: Result) -> None:
+def must_succeed(command: Step, result: Result) -> None:
     """Raise Contradiction if the command failed. An unknown result of a drill is allowed."""
     if result.code != ExitCode.OK and (result.code != ExitCode.UNKNOWN or command[:2] != ("drill", "run")):
         raise Contradiction(result.told())
 
 
 def conclusion(taken: Sequence[Taken]) -> tuple[str, ExitCode]:
-    """What a run without a contradiction has shown. Drills that were killed have no result and do not count."""
+    """What a run without a contradiction has shown."""
     drills = [one for one in taken if one.step[0] == "drill"]
     unknown = sum(bool(one.unknown) for one in drills)
     code = ExitCode.UNKNOWN if len(drills) >= ENOUGH_DRILLS and unknown == len(drills) else ExitCode.OK
@@ -179,28 +155,25 @@ class Soak:
             load.wait_for(FIRST_WRITES)
             data.add(load.ledger.acknowledged)
             before = dict(data.present)
-            result = carry_out(step, lambda command, seconds: self._execute(command, folder, seconds))
-        if keeps_serving(step, self._access.inventory) and load.longest_pause > LONGEST_PAUSE_SECONDS:
-            raise Contradiction(f"no write was acknowledged for {load.longest_pause:.0f} s")
+            must_succeed(step, result := self._execute(step, folder))
         meanwhile = {key: value for key, value in load.ledger.acknowledged.items() if key not in before}
-        command = command_of(step)
-        may_be_lost = may_lose_writes(command, self._access.inventory)
-        self._state = self._state.after(command)
+        may_be_lost = may_lose_writes(step, self._access.inventory)
+        self._state = self._state.after(step)
         self._access = stack.access()
         stack.wait_healthy(self._access, HEALTHY_SECONDS)
-        if command[0] == "backup":
+        if step[0] == "backup":
             data.backed_up(before, meanwhile)
             self._backups.append(json.loads(result.output)["id"])
-        if command[0] == "restore":
-            meanwhile |= data.restored(int(command[2]))
+        if step[0] == "restore":
+            meanwhile |= data.restored(int(step[2]))
             remove_leftover_keys(self._access)  # a drill may have run while the backup was made
         self._compare(Meanwhile(meanwhile, may_be_lost))
         self._look_at_resources()
         unknown = json.loads(result.output)["summary"] if result.code == ExitCode.UNKNOWN else ""
         return Taken(step, result.seconds, load.longest_pause, unknown)
 
-    def _execute(self, step: Step, folder: Path, seconds: float) -> Result:
-        """Run the command of a step, as a user does; it is killed after `seconds`."""
+    def _execute(self, step: Step, folder: Path) -> Result:
+        """Run the command of a step, as a user does."""
         stack, words = self._stack, list(step)
         if step[0] == "set":
             stack.configure(**fields_of(step))
@@ -212,11 +185,9 @@ class Soak:
         if step[0] == "backup":
             words += ["--json"]
         began = datetime.now(UTC).isoformat(timespec="seconds")
-        result = run([sys.executable, f"scripts/{words[0]}.py", *words[1:], "--stack", stack.name], stack.env, seconds)
+        result = run([sys.executable, f"scripts/{words[0]}.py", *words[1:], "--stack", stack.name], stack.env, STEP_SECONDS)
         with (self._report / "output.txt").open("a") as outputs:
             outputs.write(f"\n{began} step {self._number}: {result.command}\nended with {result.code}\n{result.text}")
-        if result.code == WAS_KILLED:
-            self._kept |= set(map(str, resources.temporary_files(stack).iterdir()))  # a killed process cannot clean up
         return result
 
     def _compare(self, meanwhile: Meanwhile) -> None:

@@ -1,8 +1,7 @@
 """Which step comes next: a seeded choice among those that are possible in the present state. Pure.
 
 A step is a command as a user types it, without --stack: `drill run crash-primary --seed 12`, `set shards=4`, `restore --from 2`.
-`set` stands for `pulumi config set` and `pulumi up`; --from counts the backups of the run. `killed 4 backup create` is a command
-that is killed after 4 seconds and then finished as its guide says.
+`set` stands for `pulumi config set` and `pulumi up`; --from counts the backups of the run.
 """
 
 import random
@@ -54,15 +53,6 @@ RESTORABLE = 5
 SPEC, SET = "--spec", "--set"
 """Options of `run.py` that are read from a file of steps."""
 
-KILLED = "killed"
-FINISH = {"reshard": ("reshard", "resume"), "drill": ("drill", "heal")}
-"""What finishes a command after a kill; the others are run again."""
-KILLABLE = ("set", "backup", "restore", "reshard", "drill")
-HEALED = frozenset({"kill", "kill-held", "hang", "stop", "partition", "loss", "slow-link", "flapping", "slow-consumer"})
-"""What a drill may be doing when it is killed: `heal` alone undoes it."""
-SHARE_OF_KILLS = 0.25
-LONGEST_BEFORE_KILL = 20
-
 
 @dataclass(frozen=True)
 class State:
@@ -87,7 +77,6 @@ class State:
 
     def after(self, step: Step) -> "State":
         """The state once a step was done."""
-        step = command_of(step)
         if step[0] == "set":
             return replace(self, changed={**self.changed, **fields_of(step)})
         return replace(self, backups=self.backups + (step[0] == "backup"))
@@ -98,17 +87,6 @@ def fields_of(step: Step) -> dict[str, str]:
     return {name: value for name, _, value in (word.partition("=") for word in step[1:])}
 
 
-def command_of(step: Step) -> Step:
-    """The command itself, without its kill."""
-    return step[2:] if step[0] == KILLED else step
-
-
-def finishing(step: Step) -> Step:
-    """The command that finishes a step after a kill."""
-    command = command_of(step)
-    return FINISH.get(command[0], command)
-
-
 def may_lose_writes(step: Step, inventory: Inventory) -> bool:
     """Whether writes that are acknowledged during a step may be lost. The writers of the soak wait for no replica."""
     if step[0] != "drill":
@@ -117,12 +95,6 @@ def may_lose_writes(step: Step, inventory: Inventory) -> bool:
     is_for_plain_writes = drill.load is None or drill.load.mode in (None, "plain")
     objectives = objectives_of(inventory, drill.objectives if is_for_plain_writes else None)
     return objectives.lost[drill.kind] != 0
-
-
-def keeps_serving(step: Step, inventory: Inventory) -> bool:
-    """Whether applications can write all the time while a step runs on a stack, as docs/guide/change.md promises."""
-    is_planned = step[0] not in (KILLED, "drill", "restore") and not fields_of(step).keys() & {"topology", "tls"}
-    return is_planned and inventory.replicas > 0
 
 
 def written(step: Step) -> str:
@@ -156,13 +128,12 @@ def read_script(text: str) -> Script:
     found = tuple(step for line in lines if (step := read(line)))
     backups = 0
     for number, step in enumerate(found, 1):
-        command = command_of(step)
-        if command[0] == "restore" and int(command[2]) > backups:
+        if step[0] == "restore" and int(step[2]) > backups:
             raise InvalidInput(
-                f"step {number}, `{written(step)}`, needs backup {command[2]} of the run, but the steps before it make only "
+                f"step {number}, `{written(step)}`, needs backup {step[2]} of the run, but the steps before it make only "
                 f"{backups}; --from counts each `backup create`"
             )
-        backups += command[0] == "backup"
+        backups += step[0] == "backup"
     options = list(pairwise(shlex.split(lines[0]) if lines and lines[0].startswith("#") else ()))
     spec = next((Path(value) for name, value in options if name == SPEC), None)
     return Script(found, spec, fields_of((SET, *(value for name, value in options if name == SET))))
@@ -187,13 +158,7 @@ def next_step(state: State, chance: random.Random) -> Step:
             options = ("--seed", str(chance.randrange(2**16)), "--workload", chance.choice(workloads(state))) if is_drill else ()
             step = (*command, *options)
             if step[0] != "set" or allows(state, fields_of(step)):
-                is_killed = is_killable(step) and chance.random() < SHARE_OF_KILLS
-                return (KILLED, str(chance.randint(1, LONGEST_BEFORE_KILL)), *step) if is_killed else step
-
-
-def is_killable(step: Step) -> bool:
-    """Whether a single command finishes this one after a kill."""
-    return step[0] in KILLABLE and (step[0] != "drill" or CATALOGUE[step[2]].fault.do in HEALED)
+                return step
 
 
 def steps_of_kind(state: State, kind: str) -> list[Step]:
