@@ -1,4 +1,4 @@
-"""The application of a scenario: it writes keys, knows which node has a copy of each, and looks at what the stack serves."""
+"""The keys that are written between the steps of a scenario: which node has a copy of each, and what the stack serves."""
 
 import contextlib
 import random
@@ -24,6 +24,8 @@ from topologies.stack.inventory import NodeEntry
 
 VALUE = "x"
 BATCH = 120
+STOCK, DELETED = 1000, 200
+"""Keys that are there at first, and how many of them each batch deletes. So a newer copy has fewer keys than an older one."""
 EXPIRING, EXPIRY_SECONDS = 300, 10
 BALLAST, BALLAST_BYTES = 300, 40_000
 COPY_SECONDS = 2
@@ -54,8 +56,9 @@ def has_aof(site: Site) -> bool:
 def keys_on_disk(site: Site, node: NodeEntry) -> Keys:
     """What a node would load at its next start."""
     if has_aof(site):
-        return disks.keys_in(node.volume, "appendonlydir/*")
-    return disks.keys_in(node.volume, "dump.rdb") if site.known.inventory.spec["persistence"]["policy"] != "none" else frozenset()
+        return disks.keys_in(site.folder_of(node), "appendonlydir/*")
+    has_snapshots = site.known.inventory.spec["persistence"]["policy"] != "none"
+    return disks.keys_in(site.folder_of(node), "dump.rdb") if has_snapshots else frozenset()
 
 
 def ask_each(site: Site, names: Collection[str], *command: str) -> dict:
@@ -89,6 +92,14 @@ class Application:
         declared = {node.container for site in self._sites.all for node in site.known.inventory.data_nodes}
         return {container: keys for container, keys in self._copies.items() if container in declared}
 
+    def last_batches(self) -> dict[NodeEntry, int]:
+        """The newest batch that each answering data node of the live site holds."""
+        site, copies = self._sites.live, self.copies()
+        nodes = [site.known.inventory.node(node.name) for node in site.answering() if node.info]
+        return {
+            node: max((int(key[1:].partition(":")[0]) for key in copies.get(node.container, ())), default=0) for node in nodes
+        }
+
     def write(self, count: int = BATCH) -> Keys:
         """Offer new keys, and return those that are confirmed: in the primary's append-only file, or on all its replicas."""
         site = self._sites.live
@@ -96,6 +107,10 @@ class Application:
         if self._has_expiring_keys:
             self.offer([("SET", f"brief:{self._batches}:{n}", VALUE, "EX", EXPIRY_SECONDS) for n in range(EXPIRING)])
             self.expired_at = time.monotonic() + EXPIRY_SECONDS
+        if self._batches == 1:
+            self.offer([("SET", f"stock:{number}", VALUE) for number in range(STOCK)])
+        else:
+            self.offer([("DEL", f"stock:{(self._batches - 2) * DELETED + number}") for number in range(DELETED)])
         accepted = self.offer([("SET", f"<{self._batches}:{number}>", VALUE) for number in range(count)])
         self.written |= accepted
         inventory = site.known.inventory
@@ -113,7 +128,7 @@ class Application:
             found, wanted = holders(self._sites.all), sum(one.known.inventory.replicas + 1 for one in self._sites.all)
             return all(found[key] >= wanted for key in accepted) and (in_files() == accepted or not has_aof(site))
 
-        comes_true(is_everywhere, COPY_SECONDS)
+        comes_true(is_everywhere, COPY_SECONDS, 0.3)
         found = holders([site])
         return frozenset({key for key in accepted if found[key] > inventory.replicas} | in_files())
 
@@ -186,8 +201,8 @@ class Application:
         """What a stack whose status is ok serves. A client repeats a failed request for some seconds, as real ones do."""
         comes_true(lambda: not self.use()[1], seconds, 0.5)
         served, refusal = self.use()
-        volumes = [node.volume for site in self._sites.all for node in site.known.inventory.data_nodes]
-        kept = frozenset().union(*(disks.keys_in(volume, *SET_ASIDE) for volume in volumes))
+        folders = [site.folder_of(node) for site in self._sites.all for node in site.known.inventory.data_nodes]
+        kept = frozenset().union(*(disks.keys_in(folder, *SET_ASIDE) for folder in folders))
         if refusal and not served:  # nothing could be read, which says nothing about the keys
             served = frozenset().union(*self.copies().values())
         return Inspected(served, kept, refusal)

@@ -4,7 +4,9 @@ Commands have the spellings of release 0.4.0, which every later release accepts.
 """
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+
+from topologies.spec.failover_time import FaultKind
 
 RATE_MB = 0.2
 PARAMETERS = {"hz": "20", "tcp-backlog": "600", "appendonly": "yes"}
@@ -57,7 +59,10 @@ class Change:
 
 @dataclass(frozen=True)
 class Command:
-    """`lines` run one after the other. In them, `{stack}` takes the writes, and `{other}` is the other site."""
+    """`lines` run one after the other. In them, `{stack}` takes the writes, and `{other}` is the other site.
+
+    `row` names the row of the guarantees for its pause; without one, writes may stop for as long as it runs.
+    """
 
     lines: tuple[str, ...]
     promise: str
@@ -65,6 +70,7 @@ class Command:
     needs: Mapping[str, Collection[str]] = field(default_factory=dict)
     shows_progress_by: str = "output"
     """`output`: each line that it prints. `containers`: each container of the stack that stops or starts."""
+    row: FaultKind | None = "stop"
 
 
 def _up(change: str, promise: str, is_kept: Callable[[Change], bool], needs=None, progress: str = "containers") -> Command:
@@ -91,6 +97,10 @@ def _holds_the_first_keys(change: Change) -> bool:
     return change.first_keys <= change.after.keys
 
 
+def _holds_only_the_first_keys(change: Change) -> bool:
+    return change.first_keys == change.after.keys
+
+
 def _has_grown(change: Change) -> bool:
     return change.after.slots(1) > change.after.slots(2) + 1
 
@@ -102,6 +112,7 @@ def _keeps_its_rate(change: Change) -> bool:
 
 CLUSTER = {"topology": ("cluster",)}
 WITH_STANDBY = {"standby": ("on",)}
+WITH_BACKUPS = {"backups": ("on", "archive")}
 
 COMMANDS = {
     "up": _up("", "there is a primary", _has_primary, progress="output"),
@@ -138,13 +149,31 @@ COMMANDS = {
         lambda change: change.after.has_new_password,
     ),
     "backup": Command(
-        ("backup create --stack {stack}", "backup verify --stack {stack}"), "", lambda _: True, {"backups": ("on",)}, "containers"
+        ("backup create --stack {stack}", "backup verify --stack {stack}"), "", lambda _: True, WITH_BACKUPS, "containers"
     ),
     "restore": Command(
         ("restore --stack {stack} --from {backup} --replace",), "the keys of the backup are there", _holds_the_first_keys,
-        {"backups": ("on",)}, "containers",
+        WITH_BACKUPS, "containers",
+    ),
+    "restore-second": Command(
+        ("restore --stack {stack} --at {second} --replace",), "the keys of that second are there, and no others",
+        _holds_only_the_first_keys, {"backups": ("archive",)},
     ),
     "replay": Command(("replay --stack {stack} --replace {file}",), "the keys of the file are there", _holds_the_first_keys),
+    "migrate-and-back": Command(
+        ("migrate run --from stack:{stack} --stack {spare}", "migrate cut-over --stack {spare}", "migrate back --stack {spare}"),
+        "there is a primary", _has_primary, {"standby": ("off",)},
+    ),
+    "forget-host": Command(
+        ("hosts forget {host} --stack {stack}",), "there is a primary", _has_primary,
+        {"spec": ("hosts",), "timing": ("in-outage",), "wait": ("on", "long")},
+    ),
     "promote": Command(("promote --stack {other}",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
     "force-promote": Command(("promote --stack {other} --force",), "the promoted site has a primary", _has_primary, WITH_STANDBY),
 }  # fmt: skip
+STOP_WRITES = (
+    "turn-on-tls", "down-and-up", "rotate", "restore", "restore-second", "replay", "migrate-and-back", "promote", "force-promote",
+)  # fmt: skip
+"""`rotate` is among them because the application reads its new password only afterwards."""
+COMMANDS |= {name: replace(COMMANDS[name], row=None) for name in STOP_WRITES}
+COMMANDS["switchover"] = replace(COMMANDS["switchover"], row="switchover")

@@ -1,7 +1,7 @@
 """What scenarios are made of, and which values fit together. Pure.
 
 The first value of each dimension is the plainest one. To search something new, add its value here, and its meaning to
-`scenario.spec_of`, `accidents.py` or `commands.py`.
+`specs.py`, `accidents.py` and `allowances.py`, or `commands.py`.
 """
 
 from collections.abc import Collection, Mapping
@@ -14,7 +14,14 @@ Needs = Mapping[str, Collection[str]]
 """The values that other dimensions may have."""
 
 NONE = "none"
+SHARES = {
+    "small": 6, "init-sentinel": 4, "init-cluster": 4, "init-replication": 1, "init-standalone": 1,
+    "modules": 2, "hosts": 1, "production": 1,
+}  # fmt: skip
+"""The specs, and how many of twenty scenarios each one gets."""
+ON_HOSTS = ("hosts", "production")
 SETTINGS = {
+    "spec": tuple(SHARES),
     "topology": ("standalone", "replication", "sentinel", "cluster"),
     "replicas": ("0", "1", "2"),
     "persistence": ("aof", "rdb", NONE, "both"),
@@ -24,11 +31,16 @@ SETTINGS = {
     "tls": ("off", "on"),
     "endpoint": ("off", "on"),
     "engine": ("redis", "valkey"),
-    "backups": ("off", "on"),
+    "backups": ("off", "on", "archive"),
     "standby": ("off", "on"),
+    "traffic": ("on", "off"),
+    "undo": ("off", "on"),
 }
-ACCIDENTS = ("stop", "kill", "crash", "hang", "lag", "wipe", "remove", "roll-back", "fill-disk", "fill-memory")
-TARGETS = ("primary", "replica", "shard", "majority", "everything", "standby")
+OF_NETWORK = ("cut", "deafen", "mute", "cut-replication", "unplug")
+PASSING = (*OF_NETWORK, "hang", "lag", "slow-command", "freeze-disk", "fill-disk", "fill-memory")
+"""Accidents that end no process."""
+ACCIDENTS = ("stop", "kill", "crash", "wipe", "remove", "roll-back", "blackout", "power-cut", *PASSING)
+TARGETS = ("primary", "replica", "side", "shard", "majority", "everything", "standby")
 SIGNALS = ("sigkill", "sighup", "sigint")
 ORDERS = ("in-order", "in-reverse")
 
@@ -38,7 +50,7 @@ DIMENSIONS: dict[str, tuple[str, ...]] = {
     "target": TARGETS,
     "second-accident": (NONE, *ACCIDENTS),
     "second-target": (NONE, *TARGETS),
-    "wait": ("off", "on"),
+    "wait": ("off", "on", "long"),
     "command": tuple(COMMANDS),
     "timing": ("in-outage", "before", "struck", "after"),
     "signal": (NONE, *SIGNALS),
@@ -51,8 +63,11 @@ DIMENSIONS: dict[str, tuple[str, ...]] = {
 away until the advice brings them back. With `repeat`, the command runs once more at the end.
 """
 
-LEFT_TO_CHANCE = ("second-accident", "second-target", "wait", "return", "repeat")
-"""Dimensions whose pairs are no goal. Otherwise nearly all scenarios would have two accidents, of which one hides the other."""
+LEFT_TO_CHANCE = (
+    "second-accident", "second-target", "wait", "return", "repeat", "signal", "timing",
+    "traffic", "undo", "expiring-keys", "tls", "engine", "backups",
+)  # fmt: skip
+"""Dimensions whose pairs are no goal. Otherwise most scenarios would be slow, or have one event that hides another."""
 WEIGHTS = {
     ("topology", "cluster"): 3,
     ("replicas", "1"): 4,
@@ -63,9 +78,17 @@ WEIGHTS = {
     ("engine", "redis"): 2,
     ("target", "primary"): 3,
     ("target", "replica"): 2,
-    ("second-accident", NONE): 15,
-    ("signal", NONE): 9,
-    ("repeat", "off"): 3,
+    ("second-accident", NONE): 30,
+    ("wait", "on"): 3,
+    ("wait", "long"): 3,
+    ("timing", "in-outage"): 4,
+    ("timing", "struck"): 3,
+    ("traffic", "on"): 15,
+    ("signal", NONE): 6,
+    ("expiring-keys", "off"): 5,
+    ("backups", "off"): 6,
+    ("backups", "on"): 2,
+    ("repeat", "off"): 7,
 }
 """How often a value is taken where coverage leaves the choice; the default is 1. They favor what most users have."""
 
@@ -73,16 +96,67 @@ WITH_REPLICAS = {"replicas": ("1", "2")}
 WITH_FILES = {"persistence": ("aof", "rdb", "both")}
 NEEDS_OF_TARGETS: dict[str, Needs] = {
     "replica": WITH_REPLICAS,
+    "side": {"topology": ("sentinel", "cluster"), "replicas": ("2",)},
     "shard": {"topology": ("sentinel", "cluster"), **WITH_REPLICAS},  # elsewhere that is a primary, or everything
     "majority": {"topology": ("sentinel", "cluster")},
     "standby": {"standby": ("on",)},
 }
-NEEDS_OF_ACCIDENTS: dict[str, Needs] = {"roll-back": WITH_FILES, "fill-disk": WITH_FILES}
+NEEDS_OF_ACCIDENTS: dict[str, Needs] = {
+    "roll-back": WITH_FILES,
+    "blackout": WITH_FILES,
+    "fill-disk": {**WITH_FILES, "second-accident": (NONE, *(name for name in ACCIDENTS if name != "freeze-disk"))},
+    "freeze-disk": {**WITH_FILES, "second-accident": (NONE, *(name for name in ACCIDENTS if name != "fill-disk"))},
+    "fill-memory": {"spec": ("small",)},
+    **dict.fromkeys(("cut", "deafen", "mute", "cut-replication"), WITH_REPLICAS),
+    "power-cut": {"spec": ON_HOSTS},
+    "unplug": {"spec": ON_HOSTS},
+}
 TARGETS_OF_ACCIDENTS = {
     "lag": ("replica", "standby"),
     "fill-memory": ("primary",),
     "fill-disk": ("primary", "replica", "shard", "standby"),
+    "cut": TARGETS[:-1],
+    **dict.fromkeys(("deafen", "mute"), ("primary", "replica", "side")),
+    "cut-replication": ("primary",),
+    **dict.fromkeys(("slow-command", "freeze-disk", "blackout", "power-cut", "unplug"), ("primary", "replica")),
 }
+
+
+def _fixed(topology: str, replicas: str, *on: str) -> Needs:
+    """The settings of a spec that is taken as it is written."""
+    switches = {name: ("on" if name in on else "off",) for name in ("lag-limit", "endpoint", "standby")}
+    return {"topology": (topology,), "replicas": (replicas,), "persistence": ("aof",), "eviction": ("noeviction",), **switches}
+
+
+OF_HOSTS: Needs = {
+    "traffic": ("on",),
+    "tls": ("on",),
+    "standby": ("off",),
+    "accident": ("power-cut", "unplug"),
+    "second-accident": (NONE, "kill", "hang", "power-cut", "unplug"),
+    "command": ("up", "replace-nodes", "switchover", "restore", "forget-host"),
+}
+COPYING = (
+    "add-replica",
+    "add-shard",
+    "remove-shard",
+    "grow-shard",
+    "empty-shard",
+    "restore",
+    "restore-second",
+    "migrate-and-back",
+)
+NEEDS_OF_SPECS: dict[str, Needs] = {
+    "init-standalone": _fixed("standalone", "0"),
+    "init-replication": _fixed("replication", "2"),
+    "init-sentinel": _fixed("sentinel", "2", "lag-limit", "endpoint"),
+    "init-cluster": _fixed("cluster", "1"),
+    "modules": {"engine": ("redis",), "standby": ("off",), "eviction": ("noeviction",), "command": COPYING, **WITH_FILES},
+    "hosts": {**OF_HOSTS, "topology": ("sentinel", "cluster"), "replicas": ("1",), "persistence": ("aof",)},
+    "production": {
+        **OF_HOSTS, **_fixed("sentinel", "2", "lag-limit", "endpoint"), "engine": ("redis",), "backups": ("on", "archive"),
+    },
+}  # fmt: skip
 
 
 def _needs_of_accidents(accident: str, target: str) -> dict[tuple[str, str], Needs]:
@@ -94,6 +168,8 @@ def _needs_of_accidents(accident: str, target: str) -> dict[tuple[str, str], Nee
 
 
 NEEDS: dict[tuple[str, str], Needs] = {
+    **{("spec", name): needs for name, needs in NEEDS_OF_SPECS.items()},
+    ("backups", "archive"): {"persistence": ("aof", "both")},
     ("topology", "standalone"): {"replicas": ("0",)},
     ("topology", "replication"): WITH_REPLICAS,
     ("topology", "sentinel"): WITH_REPLICAS,

@@ -3,10 +3,12 @@
 A helper container would take a second, in which a failover is over before a wiped node is back.
 """
 
+import contextlib
 import os
 import re
 import shutil
 import subprocess
+import tempfile
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
@@ -16,7 +18,7 @@ from tests.live.harness import engine, process_mark
 
 KEY = re.compile(rb"<\d+:\d+>")
 SMALL_DISK = "redis-topologies-explore:"
-"""The start of a small disk's name in the mount table; the mark of its process follows."""
+"""The start of the name of a small disk or its image; the mark of its process follows."""
 ROOM = "512m"
 
 
@@ -29,10 +31,10 @@ def folder_of(volume: str) -> Path:
     return _volumes() / volume / "_data"
 
 
-def keys_in(volume: str, *patterns: str) -> Keys:
+def keys_in(folder: Path, *patterns: str) -> Keys:
     """The keys of the ledger that occur in these files, also those that a later command in them deletes."""
     found: set[bytes] = set()
-    for file in (file for pattern in patterns for file in folder_of(volume).glob(pattern)):
+    for file in (file for pattern in patterns for file in folder.glob(pattern)):
         try:
             found.update(KEY.findall(file.read_bytes()))
         except (FileNotFoundError, IsADirectoryError):  # a running node replaces its files
@@ -60,6 +62,34 @@ def make_small(volumes: Iterable[str]) -> None:
         subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={ROOM},mode=755", name, folder_of(volume)], check=True)
 
 
+def make_freezable(volumes: Iterable[str]) -> None:
+    """Put ext4 on a loop device where Docker will create each of these volumes. The device ends with its mount."""
+    for volume in volumes:
+        folder_of(volume).mkdir(parents=True)
+        with tempfile.NamedTemporaryFile(prefix=f"{SMALL_DISK}{process_mark(os.getpid())}@") as image:
+            image.truncate(2**30)
+            subprocess.run(["mkfs.ext4", "-q", "-O", "^has_journal", image.name], check=True)
+            subprocess.run(["mount", "-o", "loop", image.name, folder_of(volume)], check=True)
+        (folder_of(volume) / "lost+found").rmdir()
+
+
+@contextlib.contextmanager
+def frozen(volume: str) -> Iterator[None]:
+    """Every write to a disk of `make_freezable` waits until the block ends."""
+    if not (folder := folder_of(volume)).is_mount():  # a node that was added or recreated has an ordinary volume
+        yield
+        return
+    subprocess.run(["fsfreeze", "--freeze", folder], check=True)
+    try:
+        yield
+    finally:
+        _thaw(folder)
+
+
+def _thaw(folder: Path) -> None:
+    subprocess.run(["fsfreeze", "--unfreeze", folder], check=False, capture_output=True)  # it fails for a disk that is not frozen
+
+
 def fill(volume: str) -> None:
     """Take all room of a small disk. Its size shrinks first, so that the filler stays small."""
     folder = folder_of(volume)
@@ -72,7 +102,7 @@ def fill(volume: str) -> None:
 
 
 def free(volume: str) -> None:
-    if (folder := folder_of(volume)).is_mount():
+    if f" {(folder := folder_of(volume))} tmpfs " in Path("/proc/mounts").read_text():
         _resize(folder, ROOM)
         (folder / ".filler").unlink(missing_ok=True)
 
@@ -81,6 +111,7 @@ def release(prefix: str = "") -> None:
     """Unmount the small disks of the volumes with this prefix, or without one those whose process has ended."""
     for mark, folder in _small_disks():
         if folder.parent.name.startswith(prefix) if prefix else process_mark(int(mark.partition(":")[0])) != mark:
+            _thaw(folder)
             subprocess.run(["umount", folder], check=True)
             if not engine().api.volumes(filters={"name": folder.parent.name})["Volumes"]:
                 shutil.rmtree(folder.parent)
@@ -88,8 +119,10 @@ def release(prefix: str = "") -> None:
 
 def _small_disks() -> Iterator[tuple[str, Path]]:
     for name, folder, *_ in map(str.split, Path("/proc/mounts").read_text().splitlines()):
-        if name.startswith(SMALL_DISK):
-            yield name.removeprefix(SMALL_DISK), Path(folder)
+        image = Path("/sys/block", Path(name).name, "loop/backing_file")
+        source = Path(image.read_text()).name if name.startswith("/dev/loop") and image.exists() else name
+        if source.startswith(SMALL_DISK):
+            yield source.removeprefix(SMALL_DISK).partition("@")[0], Path(folder)
 
 
 def _resize(folder: Path, size: str) -> None:

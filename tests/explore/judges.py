@@ -1,31 +1,31 @@
-"""Three judges of a history. They know no topology, accident or command. Pure."""
+"""The judges of a history. They know no topology and no accident. Pure."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
-from tests.explore.history import Confirmed, Event, Inspected, Keys, Probed, Ran, Recovered, ReportedOk, Struck
+from tests.explore.history import Compared, Confirmed, Event, Finding, Inspected, Keys, Probed, Ran, Recovered, ReportedOk, Struck
+from tests.explore.traffic_judges import EXCUSED, no_loss_is_too_large, no_pause_is_too_long, no_value_is_wrong, status_agrees
 from topologies.errors import ExitCode
 
 MOST_ADVISED = 5
 
 
-@dataclass(frozen=True)
-class Finding:
-    """Two runs have found the same fault if their findings have the same `kind`."""
-
-    kind: str
-    text: str
-
-    def __str__(self) -> str:
-        return f"{self.kind}: {self.text}"
-
-
 def judge(history: Sequence[Event]) -> list[Finding]:
     """The first finding of each kind."""
     found: dict[str, Finding] = {}
-    for finding in (*no_key_is_lost(history), *no_false_success(history), *the_advice_works(history)):
+    for finding in _findings(history):
         found.setdefault(finding.kind, finding)
-    return list(found.values())
+    return [finding for finding in found.values() if finding.kind != EXCUSED]
+
+
+def excused(history: Sequence[Event]) -> list[str]:
+    """The limits that were missed while the machine stalled."""
+    return list(dict.fromkeys(finding.text for finding in _findings(history) if finding.kind == EXCUSED))
+
+
+def _findings(history: Sequence[Event]) -> Iterator[Finding]:
+    of_traffic = (no_value_is_wrong, no_loss_is_too_large, no_pause_is_too_long, status_agrees)
+    for one in (no_key_is_lost, no_false_success, the_advice_works, nothing_is_left_behind, *of_traffic):
+        yield from one(history)
 
 
 def owed_keys(history: Sequence[Event]) -> Keys:
@@ -50,6 +50,19 @@ def no_key_is_lost(history: Sequence[Event]) -> Iterator[Finding]:
     for owed, inspected in _inspections(history):
         if lost := owed - inspected.served - inspected.kept:
             yield Finding("lost-keys", f"{_some(lost, owed)} are gone, although a copy survived every accident")
+    for place, event in enumerate(history):
+        if isinstance(event, Inspected) and event.wrong_answers and _first_keys(history) <= owed_keys(history[:place]):
+            yield Finding("wrong-answer", f"a module answers {event.wrong_answers[0]} (and {len(event.wrong_answers) - 1} more)")
+
+
+def _first_keys(history: Sequence[Event]) -> Keys:
+    return next(event.keys for event in history if isinstance(event, Confirmed))
+
+
+def nothing_is_left_behind(history: Sequence[Event]) -> Iterator[Finding]:
+    for event in history:
+        if isinstance(event, Compared) and event.differences:
+            yield Finding("not-as-fresh", f"compared with {event.what}, {'; '.join(event.differences[:5])}")
 
 
 def no_false_success(history: Sequence[Event]) -> Iterator[Finding]:
@@ -77,6 +90,8 @@ def the_advice_works(history: Sequence[Event]) -> Iterator[Finding]:
             yield from _ends_properly(event)
             if event.was_advised and event.gives_up_data and not is_damaged:
                 yield Finding("needless-loss", f"no copy was damaged, but the only way on was `{event.command}`")
+            if event.passed_over:
+                yield Finding("older-copy", f"the advice was `{event.command}`, although {event.passed_over} had newer data")
             is_damaged |= event.gives_up_data
             advised += [event] if event.was_advised else []
         elif isinstance(event, Recovered):

@@ -1,7 +1,8 @@
 """Chooses scenarios so that every pair of values that fit together occurs soon. Pure.
 
 This is the greedy method of AETG (Cohen et al., 1997): begin with a pair that has not occurred, and give each other dimension the
-value that adds the most new pairs. When all pairs have occurred, it starts over with other combinations.
+value that adds the most new pairs. When all pairs have occurred, it starts over with other combinations. Each spec has
+its own such sequence, and its share of the scenarios.
 """
 
 import random
@@ -9,13 +10,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import combinations
 
-from tests.explore.dimensions import DIMENSIONS, LEFT_TO_CHANCE, WEIGHTS, Choice, fit
+from tests.explore.dimensions import DIMENSIONS, LEFT_TO_CHANCE, SHARES, WEIGHTS, Choice, fit
 from topologies.errors import UsageError
 
 Value = tuple[str, str]
 Pair = frozenset[Value]
 Domains = Mapping[str, Sequence[str]]
 """The values that each dimension can still have."""
+DECISIVE_FIRST = tuple(dict.fromkeys(("spec", "topology", "replicas", "command", "accident", "target", *DIMENSIONS)))
+"""Backtracking begins with the dimensions that rule out most."""
 
 
 def pairs_of(choice: Choice) -> set[Pair]:
@@ -37,6 +40,16 @@ def restricted(only: Mapping[str, Sequence[str]]) -> Domains:
 
 def possible_pairs(domains: Domains = DIMENSIONS) -> set[Pair]:
     """The pairs that at least one valid scenario has."""
+    return set().union(*(_possible(tuple((name, tuple(values)) for name, values in one.items())) for one in _by_spec(domains)))
+
+
+def _by_spec(domains: Domains) -> list[Domains]:
+    return [narrowed for spec in domains["spec"] if _completed(narrowed := _with(domains, ("spec", spec)))]
+
+
+@cache
+def _possible(hashable: tuple) -> set[Pair]:
+    domains = dict(hashable)
     values = [(name, value) for name in domains if name not in LEFT_TO_CHANCE for value in domains[name]]
     found: set[Pair] = set()
     for first, second in combinations(values, 2):
@@ -49,6 +62,13 @@ def possible_pairs(domains: Domains = DIMENSIONS) -> set[Pair]:
 def choices(seed: int, domains: Domains = DIMENSIONS) -> Iterator[Choice]:
     """Valid choices without end: the same ones for the same seed and dimensions."""
     chance = random.Random(seed)  # noqa: S311 - a seed repeats it
+    sequences = {narrowed["spec"][0]: _covering(narrowed, chance) for narrowed in _by_spec(domains)}
+    turns = [spec for spec in sequences for _ in range(SHARES[spec])]
+    while True:
+        yield from (next(sequences[spec]) for spec in chance.sample(turns, len(turns)))
+
+
+def _covering(domains: Domains, chance: random.Random) -> Iterator[Choice]:
     possible = possible_pairs(domains)
     while True:
         missing = set(possible)
@@ -79,21 +99,21 @@ def _next_choice(domains: Domains, missing: set[Pair], chance: random.Random) ->
 
 
 @cache
-def _fitting(chosen: Value, name: str) -> frozenset[str]:
-    values = [chosen[1]] if name == chosen[0] else [value for value in DIMENSIONS[name] if fit(chosen, (name, value))]
-    return frozenset(values)
+def _limits(chosen: Value) -> dict[str, set[str]]:
+    """The values that fit this one, for each dimension in which some do not."""
+    fitting = {name: {value for value in values if fit(chosen, (name, value))} for name, values in DIMENSIONS.items()}
+    return {name: values for name, values in fitting.items() if len(values) < len(DIMENSIONS[name])} | {chosen[0]: {chosen[1]}}
 
 
 def _with(domains: Domains, chosen: Value) -> Domains:
-    return {name: [value for value in values if value in _fitting(chosen, name)] for name, values in domains.items()}
+    return {**domains, **{name: [value for value in domains[name] if value in fits] for name, fits in _limits(chosen).items()}}
 
 
-def _completed(domains: Domains, decided: frozenset[str] = frozenset()) -> Choice | None:
+def _completed(domains: Domains, undecided: Sequence[str] = DECISIVE_FIRST) -> Choice | None:
     """Any valid choice within the domains, by backtracking."""
-    if len(decided) == len(domains):
-        return {name: values[0] for name, values in domains.items()}
     if not all(domains.values()):
         return None
-    name = min(domains.keys() - decided, key=lambda name: (len(domains[name]) > 1, name not in ("topology", "replicas"), name))
-    attempts = (_completed(_with(domains, (name, value)), decided | {name}) for value in domains[name])
+    if not undecided:
+        return {name: values[0] for name, values in domains.items()}
+    attempts = (_completed(_with(domains, (undecided[0], value)), undecided[1:]) for value in domains[undecided[0]])
     return next(filter(None, attempts), None)

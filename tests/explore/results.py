@@ -8,20 +8,24 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from tests.explore.judges import Finding
+from tests.explore.history import Finding
 from topologies.errors import ExitCode
 from topologies.plural import plural
 
 
 @dataclass(frozen=True)
 class Outcome:
-    """`unknown` says why a scenario could not be played to its end. `scenario` is the text of its file."""
+    """`unknown` says why a scenario could not be played to its end. `scenario` is the text of its file.
+
+    `excused` are the limits that were missed while the machine stalled.
+    """
 
     scenario: str
     release: str
     seconds: float
     findings: tuple[Finding, ...] = ()
     unknown: str = ""
+    excused: Sequence[str] = ()
 
     @property
     def word(self) -> str:
@@ -37,7 +41,8 @@ def saved_outcome(folder: Path) -> Outcome | None:
     if not (folder / "outcome.json").exists():
         return None
     fields = json.loads((folder / "outcome.json").read_text())
-    return Outcome(**{**fields, "findings": tuple(Finding(**finding) for finding in fields["findings"])})
+    findings = tuple(Finding(**finding) for finding in fields["findings"])
+    return Outcome(**{**fields, "findings": findings, "excused": tuple(fields["excused"])})
 
 
 @contextlib.contextmanager
@@ -58,6 +63,8 @@ def summary(outcomes: Sequence[Outcome]) -> str:
     in_a_row = next((place for place, one in enumerate(reversed(outcomes)) if one.word != "passed"), len(outcomes))
     counts = ", ".join(f"{words[word]} {word}" for word in ("passed", "failed", "unknown"))
     total = f"{plural(len(outcomes), 'scenario')}: {counts}; the last {in_a_row} found nothing"
+    if stalled := sum(bool(one.excused) for one in outcomes):
+        total += f"; in {stalled}, a stall of the machine excused a missed limit"
     return "\n".join((total, *(f"{count:5}  {kind}" for kind, count in kinds.most_common())))
 
 

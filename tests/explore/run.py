@@ -22,7 +22,7 @@ from typing import Annotated
 import typer
 
 from tests.explore import disks
-from tests.explore.judges import judge
+from tests.explore.judges import excused, judge
 from tests.explore.pairs import choices, coverage, restricted
 from tests.explore.play import play
 from tests.explore.results import Outcome, claim, exit_code_of, saved_outcome, summary
@@ -34,6 +34,7 @@ from tests.release.run import git
 from tests.soak.run import report_folder
 from topologies.commands._command import run as run_command
 from topologies.errors import ExitCode, UsageError
+from topologies.servers.connect import connect_as_application
 
 
 @dataclass(frozen=True)
@@ -64,18 +65,19 @@ def release_of(commit: str | None) -> Iterator[Release]:
 
 def outcome_of(scenario: Scenario, release: Release, folder: Path) -> Outcome:
     """Play and judge a scenario. `folder` gets its file, with the findings as comments, and its logs."""
-    began, findings, unknown = time.monotonic(), (), ""
+    began, history, unknown = time.monotonic(), [], ""
     folder.mkdir(parents=True, exist_ok=True)
     for log in folder.glob("*.log"):  # of a run that was stopped
         log.unlink()
     try:
-        findings = tuple(judge(play(scenario, release.folder, folder)))
+        history = play(scenario, release.folder, folder)
     except Exception as error:  # one scenario that cannot be played must not end a search of hours
         unknown = f"{type(error).__name__}: {error}"
         (folder / "traceback.log").write_text(traceback.format_exc())
+    findings = tuple(judge(history))
     comments = "".join(f"# {' '.join(str(finding).split())}\n" for finding in findings)
     (folder / "scenario.yaml").write_text(comments + scenario.text)
-    return Outcome(scenario.text, release.name, round(time.monotonic() - began, 1), findings, unknown)
+    return Outcome(scenario.text, release.name, round(time.monotonic() - began, 1), findings, unknown, tuple(excused(history)))
 
 
 def shrink_failure(scenario: Scenario, failure: Outcome, release: Release, folder: Path, most_tries: int) -> None:
@@ -114,6 +116,7 @@ def work_together(jobs: int, *arguments) -> None:
 
     def worker(number: int) -> None:
         os.environ.update(PYTEST_XDIST_WORKER=f"gw{number}", PYTEST_XDIST_WORKER_COUNT=str(jobs))  # keeps their subnets apart
+        connect_as_application()
         with contextlib.suppress(KeyboardInterrupt):
             work(*arguments)
 

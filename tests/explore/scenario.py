@@ -14,12 +14,12 @@ import random
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import Self
 
 import yaml
 
 from tests.explore.commands import COMMANDS
-from tests.explore.dimensions import ACCIDENTS, NONE, ORDERS, SETTINGS, SIGNALS, TARGETS, Choice, is_valid
+from tests.explore.dimensions import ACCIDENTS, NONE, OF_NETWORK, ON_HOSTS, ORDERS, SETTINGS, SIGNALS, TARGETS, Choice, is_valid
 from topologies.errors import InvalidInput
 
 PLAIN = {name: values[0] for name, values in SETTINGS.items()}
@@ -48,7 +48,7 @@ class Run:
 
 @dataclass(frozen=True)
 class Return:
-    """Nodes that are away are started or woken, and full disks and memory are freed."""
+    """Nodes that are away are started or woken, links work again, and full disks and memory are freed."""
 
     order: str
 
@@ -58,10 +58,12 @@ class Return:
 
 @dataclass(frozen=True)
 class Wait:
-    """Time passes: enough for a failover, and for keys to expire."""
+    """Time passes: enough for a failover, and for keys to expire. In a long wait, TCP and the servers begin to back off."""
+
+    is_long: bool = False
 
     def __str__(self) -> str:
-        return "wait"
+        return "wait long" if self.is_long else "wait"
 
 
 Step = Accident | Run | Return | Wait
@@ -76,8 +78,9 @@ class Scenario:
     def of(cls, choice: Choice) -> Self:
         first = Accident(choice["accident"], choice["target"])
         second = Accident(choice["second-accident"], choice["second-target"])
-        wait = [Wait()] if choice["wait"] == "on" else []
-        outage = wait if second.kind == NONE else [*wait, second, *wait]
+        wait = [] if choice["wait"] == "off" else [Wait()]
+        is_long = choice["wait"] == "long" and first.kind in OF_NETWORK  # elsewhere it would only cost time
+        outage = [*([] if second.kind == NONE else [*wait, second]), *([Wait(is_long=True)] if is_long else wait)]
         returns = [] if choice["return"] == NONE else [Return(choice["return"])]
         moment = random.Random(str(sorted(choice.items()))).randint(1, LAST_MOMENT)  # noqa: S311 - the same for each choice
         plain = Run(choice["command"])
@@ -125,19 +128,27 @@ class Scenario:
         return [step.command for step in self.steps if isinstance(step, Run)]
 
     @property
+    def is_on_hosts(self) -> bool:
+        return self.settings["spec"] in ON_HOSTS
+
+    @property
     def is_valid(self) -> bool:
         return all(is_valid({**self.settings, **part}) for part in self._parts())
 
     def _parts(self) -> Iterator[Choice]:
         yield {}
-        yield from ({"accident": accident.kind, "target": accident.target} for accident in self.accidents)
+        for first in self.accidents[:1]:
+            yield {"accident": first.kind, "target": first.target}
+            yield from (
+                {"accident": first.kind, "second-accident": one.kind, "second-target": one.target} for one in self.accidents[1:]
+            )
         yield from ({"command": command} for command in self.commands)
 
 
 def _read_step(text: str) -> Step:
     words = text.split()
-    if words == ["wait"]:
-        return Wait()
+    if text in ("wait", "wait long"):
+        return Wait(is_long=text != "wait")
     if len(words) == 2 and words[0] == "return" and words[1] in ORDERS:
         return Return(words[1])
     if len(words) == 2 and words[0] in ACCIDENTS and words[1] in TARGETS:
@@ -148,30 +159,3 @@ def _read_step(text: str) -> Step:
         if isinstance(interruption := found[2] if found[2] in SIGNALS else _read_step(found[2]), Accident | str):
             return Run(found[1], interruption, int(found[3]))
     raise InvalidInput(f"`{text}` is no step of a scenario; docs/explore.md lists the steps")
-
-
-def spec_of(scenario: Scenario) -> dict[str, Any]:
-    """The spec of a small stack with short timeouts."""
-    settings = scenario.settings
-    topology, replicas = settings["topology"], int(settings["replicas"])
-    spec: dict[str, Any] = {
-        "topology": topology,
-        "engine": {"name": settings["engine"], "version": {"redis": "8.8", "valkey": "9.1"}[settings["engine"]]},
-        "memory": {"maxmemory": "32mb", "eviction": settings["eviction"]},
-        "persistence": {"policy": settings["persistence"]},
-        "tls": "required" if settings["tls"] == "on" else "off",
-        "parameters": {"rdbcompression": False},  # so that keys can be found in the bytes of a file
-    }
-    if topology != "standalone":
-        spec["replicas"] = replicas
-    if replicas:
-        spec["replication"] = {"backlog": "1mb", "min_replicas_to_write": int(settings["lag-limit"] == "on")}
-    elif settings["standby"] == "on":
-        spec["replication"] = {"replica_buffer": "40mb"}  # the default does not fit into the container of a single node
-    if topology == "sentinel":
-        spec["sentinel"] = {"down_after_seconds": 2, "failover_timeout_seconds": 5}
-    if topology == "cluster":
-        spec |= {"shards": 4 if "remove-shard" in scenario.commands else 3, "cluster": {"node_timeout_seconds": 2}}
-    if settings["endpoint"] == "on":
-        spec["endpoint"] = {}
-    return spec

@@ -3,20 +3,26 @@
 import contextlib
 import os
 import secrets
+import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_network
 from pathlib import Path
 
+from docker import DockerClient
 from docker.errors import APIError, NotFound
 from docker.models.containers import Container
 
 from tests.explore import disks
-from tests.explore.scenario import Scenario, spec_of
-from tests.live.harness import COMMAND_SECONDS, Result, Stack, build_image, engine, fresh_name, run
+from tests.explore.hosts import Hosts, started_hosts
+from tests.explore.scenario import Scenario
+from tests.explore.specs import spec_of
+from tests.live.docker_hosts import HOSTS
+from tests.live.harness import COMMAND_SECONDS, OWN_IMAGES, Result, Stack, build_image, engine, fresh_name, run
+from tests.live.real_modules import modules_image
 from tests.live.sweep import end_updates
 from topologies.errors import Unreachable
 from topologies.health.observation import NodeState, observe
@@ -40,6 +46,9 @@ class Site(Stack):
 
     known: Access | None = None
     """The last outputs that it had. A stack that is down, or whose `up` has failed, may have none."""
+    hosts: Hosts | None = None
+    busy: set[str] = field(default_factory=set)
+    """The containers whose server runs a slow command."""
 
     def pulumi(self, *arguments: str, seconds: float = COMMAND_SECONDS) -> Result:
         return run(["pulumi", "--cwd", self.env["REDIS_TOPOLOGIES_PROJECT"], *arguments], self.env, seconds)
@@ -49,9 +58,21 @@ class Site(Stack):
             self.known = parse_access(self.outputs(), self.name)
 
     def running(self) -> dict[str, str]:
-        """The state of each container that is `running` or `paused`, by its name."""
-        found = engine().api.containers(filters={"name": f"redis-{self.name}-"})
-        return {entry["Names"][0].lstrip("/"): entry["State"] for entry in found if entry["State"] in ("running", "paused")}
+        """The state of each node's container that runs: `running`, or `paused` if it cannot answer."""
+        nodes, states = self.known.inventory.nodes, {}
+        for host in {node.docker_host for node in nodes} - (self.hosts.dead if self.hosts else set()):
+            own = {node.container for node in nodes if node.docker_host == host}
+            for entry in self._engine(host).api.containers(filters={"name": f"redis-{self.name}-"}):
+                if (name := entry["Names"][0].lstrip("/")) in own and entry["State"] in ("running", "paused"):
+                    is_silent = name in self.busy or (self.hosts and host in self.hosts.unplugged)
+                    states[name] = "paused" if is_silent else entry["State"]
+        return states
+
+    def _engine(self, host: str) -> DockerClient:
+        return self.hosts.engine(host) if self.hosts else engine()
+
+    def folder_of(self, node: NodeEntry) -> Path:
+        return self.hosts.volumes(node.docker_host) / node.volume / "_data" if self.hosts else disks.folder_of(node.volume)
 
     def answering(self) -> list[NodeState]:
         """Only running nodes are asked, because each hung one would cost a timeout."""
@@ -64,17 +85,27 @@ class Site(Stack):
         return [node for node in self.answering() if node.is_primary and (node.cluster is None or node.cluster.slots)]
 
     def container_of(self, node: NodeEntry) -> Container | None:
+        if self.hosts and node.docker_host in self.hosts.dead:
+            return None
         try:
-            return engine().containers.get(node.container)
+            return self._engine(node.docker_host).containers.get(node.container)
         except NotFound:
             return None
 
+    def forget(self) -> None:
+        """Remove the stack and its state, so that the next `up` makes a new one with the same name and addresses."""
+        _remove(self)
+        self.note()
+        for folder in ("state", "user"):
+            shutil.rmtree(self.folder / folder)
+        (self.folder / "state").mkdir()
+
 
 class Sites:
-    """`live` is the site to which applications write."""
+    """`live` is the site to which applications write. The `spare` is another stack, for a migration."""
 
-    def __init__(self, sites: list[Site]) -> None:
-        self.all = sites
+    def __init__(self, sites: list[Site], spare: Site | None = None) -> None:
+        self.all, self.spare = sites, spare
         self.live = sites[0]
 
     @property
@@ -96,12 +127,17 @@ class Sites:
 @contextlib.contextmanager
 def declared_sites(scenario: Scenario, release: Path) -> Iterator[Sites]:
     """Sites with their spec files, not up yet. `release` is a folder with the package. All is removed at the end."""
-    spec, has_standby = spec_of(scenario), scenario.settings["standby"] == "on"
-    for image in ("{name}-{version}".format(**spec["engine"]), "client", *spec.keys() & {"endpoint"}):
+    spec, has_standby = spec_of(scenario, HOSTS), scenario.settings["standby"] == "on"
+    has_spare = "migrate-and-back" in scenario.commands
+    for image in (f"{scenario.settings['engine']}-{spec['engine']['version']}", "client", *spec.keys() & {"endpoint"}):
         build_image(image)
+    if scenario.is_on_hosts:  # they reach no registry, and would wait for one
+        spec["engine"]["image"] = f"{OWN_IMAGES}{scenario.settings['engine']}-{spec['engine']['version']}"
+    if scenario.settings["spec"] == "modules":
+        spec["engine"]["image"] = modules_image(spec["engine"]["version"])
 
     def names(name: str) -> list[str]:
-        return [f"{name}-a", f"{name}-b"] if has_standby else [name]
+        return [f"{name}-a", f"{name}-b"] if has_standby or has_spare else [name]
 
     if has_standby:  # both sites are on this Docker engine, and reach each other's published ports through its default bridge
         bridge = engine().api.inspect_network("bridge")["IPAM"]["Config"][0]
@@ -110,7 +146,10 @@ def declared_sites(scenario: Scenario, release: Path) -> Iterator[Sites]:
         folder = Path(home)
         (folder / "state").mkdir()
         (folder / "passphrase").write_text(secrets.token_hex(16))
+        (folder / "app.password").write_text(secrets.token_hex(24))
+        hosts = cleanup.enter_context(started_hosts()) if scenario.is_on_hosts else None
         env = {
+            **(hosts.machines.environment if hosts else {}),
             "PYTHONPATH": os.fspath(release),
             "XDG_STATE_HOME": f"{folder}/user",
             "REDIS_TOPOLOGIES_PROJECT": f"{folder}/user/redis-topologies/project",
@@ -118,12 +157,14 @@ def declared_sites(scenario: Scenario, release: Path) -> Iterator[Sites]:
             "PYTHONUNBUFFERED": "1",
             "COLUMNS": "1000",
         }
-        sites = [Site(name, folder, folder / f"{name}.yaml", extra_env=env) for name in names(fresh_name("explore", names))]
+        chosen = names(fresh_name("explore", names))
+        sites = [Site(name, folder, folder / f"{name}.yaml", extra_env=env, hosts=hosts) for name in chosen]
+        single = {"topology": "standalone", "engine": spec["engine"], "memory": {"maxmemory": "256mb"}}
         for site in sites:
-            site.write_spec(spec if site is sites[0] else {**spec, "standby_of": {"stack": sites[0].name}})
+            site.write_spec(spec if site is sites[0] else single if has_spare else {**spec, "standby_of": {"stack": chosen[0]}})
             site.note()
             cleanup.callback(_remove, site)
-        yield Sites(sites)
+        yield Sites(sites[:1], sites[1]) if has_spare else Sites(sites)
 
 
 def _remove(site: Site) -> None:

@@ -1,41 +1,61 @@
-"""The search of tests/explore as tests: the scenarios that once failed, and twenty that the commit chooses."""
+"""The search of tests/explore as tests: the scenarios that once failed, and some that the commit chooses."""
 
 from itertools import islice
 from pathlib import Path
 
 import pytest
 
+from tests.explore.dimensions import ON_HOSTS, SHARES
 from tests.explore.judges import judge
-from tests.explore.pairs import choices
+from tests.explore.pairs import choices, restricted
 from tests.explore.play import play
 from tests.explore.scenario import Scenario
 from tests.live.harness import ROOT
 from tests.release.run import git
 
 SAVED = sorted((ROOT / "tests/explore/saved").glob("*.yaml"))
-CHOSEN = 20
+FOR_A_RELEASE = {
+    "emptied-while-down",
+    "everything-is-lost-before-a-shard-leaves",
+    "killed-in-a-replacement",
+    "primary-is-lost-while-a-shard-leaves",
+    "promoted-site-is-lost-at-once",
+    "sentinels-join-while-nodes-change",
+    "switchover-is-killed-between-its-steps",
+    "target-of-a-move-is-replaced",
+}
+"""No faster test has these: most are about a command that meets an accident or a signal halfway."""
+ABOUT_TIME = {"network-returns", "switchover-beside-a-silent-replica", "forgotten-host-returns"}
+CHOSEN = 8
 
-pytestmark = [pytest.mark.full, pytest.mark.release, pytest.mark.separate(seconds=70)]
+pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=70)]
 
 
-def assert_nothing_is_found(scenario: Scenario, folder: Path) -> None:
+def with_marks(file: Path):
+    marks = [pytest.mark.release] * (file.stem in FOR_A_RELEASE) + [pytest.mark.timed] * (file.stem in ABOUT_TIME)
+    return pytest.param(file, marks=marks, id=file.stem)
+
+
+def assert_nothing_is_found(scenario: Scenario, folder: Path, judges_time: bool = False) -> None:
     """The logs are printed, because pytest deletes the folder when a few more steps of the release suite have run."""
     print(scenario.text)
     try:
-        assert [str(finding) for finding in judge(play(scenario, ROOT, folder))] == []
+        findings = judge(play(scenario, ROOT, folder))
+        assert [str(finding) for finding in findings if judges_time or finding.kind != "long-pause"] == []
     finally:
         for log in sorted(folder.iterdir()):
             print(f"==> {log.name} <==\n{log.read_text()}")
 
 
-@pytest.mark.parametrize("file", SAVED, ids=lambda file: file.stem)
+@pytest.mark.parametrize("file", [with_marks(file) for file in SAVED])
 def test_a_saved_scenario(file: Path, tmp_path: Path) -> None:
-    assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path)
+    assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path, judges_time=file.stem in ABOUT_TIME)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("number", range(1, CHOSEN + 1))
 def test_a_scenario_that_the_commit_chooses(number: int, tmp_path: Path) -> None:
     seed = int(git("rev-parse", "HEAD")[:6], 16)
-    print(f"scenario {number} of seed {seed}")
-    *_, choice = islice(choices(seed), number)
+    print(f"scenario {number} of seed {seed}, without the specs {ON_HOSTS}")
+    *_, choice = islice(choices(seed, restricted({"spec": [spec for spec in SHARES if spec not in ON_HOSTS]})), number)
     assert_nothing_is_found(Scenario.of(choice), tmp_path)

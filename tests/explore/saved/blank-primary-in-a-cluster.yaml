@@ -1,4 +1,4 @@
-# Release 0.4.0: the replica copied the blank node, and status was ok.
+# The replica copied the blank node, and status was ok.
 settings: {topology: cluster, replicas: 1, eviction: volatile-lru, expiring-keys: on}
 steps:
 - wipe primary

@@ -1,4 +1,4 @@
-# Release 0.4.0: no advice led to the backup.
+# No advice led to the backup.
 settings: {topology: cluster, replicas: 1, persistence: rdb, lag-limit: on, eviction: volatile-lru, tls: on, engine: valkey, backups: on}
 steps:
 - wipe shard

@@ -1,4 +1,4 @@
-# Release 0.4.0: the former primary site came back empty and took writes, and its status was ok.
+# The former primary site came back empty and took writes, and its status was ok.
 settings: {topology: replication, replicas: 1, persistence: none, tls: on, endpoint: on, standby: on}
 steps:
 - run promote

@@ -1,4 +1,4 @@
-# Release 0.4.0: the blank node got slots, and no command could undo that.
+# The blank node got slots, and no command could undo that.
 settings: {topology: cluster, replicas: 1, engine: valkey}
 steps:
 - wipe replica

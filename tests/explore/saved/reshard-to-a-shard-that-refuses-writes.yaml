@@ -1,4 +1,4 @@
-# Release 0.4.0: the moved keys were lost, with exit code 0.
+# The moved keys were lost, with exit code 0.
 settings: {topology: cluster, replicas: 1, lag-limit: on, expiring-keys: on, backups: on}
 steps:
 - remove replica

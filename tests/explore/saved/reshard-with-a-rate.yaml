@@ -1,4 +1,4 @@
-# Release 0.4.0: the rate had no effect.
+# The rate had no effect.
 settings: {topology: cluster, replicas: 1, expiring-keys: on}
 steps:
 - run reshard-slowly

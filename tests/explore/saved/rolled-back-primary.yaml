@@ -1,4 +1,4 @@
-# Release 0.4.0: older files replaced the replica's newer keys, and status was ok.
+# Older files replaced the replica's newer keys, and status was ok.
 settings: {topology: replication, replicas: 1, eviction: volatile-lru}
 steps:
 - roll-back primary

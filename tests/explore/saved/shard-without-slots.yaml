@@ -1,4 +1,4 @@
-# Release 0.4.0: status was ok, but two primaries could not elect a successor.
+# status was ok, but two primaries could not elect a successor.
 settings: {topology: cluster, replicas: 1, eviction: volatile-lru, engine: valkey, backups: on}
 steps:
 - crash primary

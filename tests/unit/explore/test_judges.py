@@ -1,6 +1,8 @@
+from dataclasses import replace
+
 import pytest
 
-from tests.explore.history import Advice, Confirmed, Inspected, Probed, Ran, Recovered, ReportedOk, Struck
+from tests.explore.history import Advice, Compared, Confirmed, Inspected, Probed, Ran, Recovered, ReportedOk, Struck
 from tests.explore.judges import judge
 
 OLD, NEW, NOTHING = frozenset({"a", "b"}), frozenset({"c"}), frozenset()
@@ -35,6 +37,11 @@ HISTORIES = {
     "six commands": ([*[ADVISED] * 6, Recovered()], ["long-way"]),
     "a loss after a harmless accident": ([Struck("stop", harmless=True), ADVISED_LOSS], ["needless-loss"]),
     "a loss after a harmful accident": ([Struck("wipe"), Struck("stop", harmless=True), ADVISED_LOSS], []),
+    "an older copy is advised": ([Struck("wipe"), replace(ADVISED_LOSS, passed_over="node-2")], ["older-copy"]),
+    "a module answers wrongly": ([Inspected(OLD | NEW, wrong_answers=("TS.RANGE",))], ["wrong-answer"]),
+    "an accident took its data": ([Struck("wipe", OLD), Inspected(NEW, wrong_answers=("TS.RANGE",))], []),
+    "the stack is as new": ([Compared("its beginning", ())], []),
+    "something is left": ([Compared("its beginning", ("hz of node-1 is 20 instead of 10",))], ["not-as-fresh"]),
     "finishing what the user has consented to": ([CONSENT, ADVISED_LOSS], []),
 }
 

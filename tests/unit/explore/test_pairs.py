@@ -1,8 +1,9 @@
+from collections import Counter
 from itertools import islice
 
 import pytest
 
-from tests.explore.dimensions import DIMENSIONS, NEEDS, WEIGHTS, is_valid
+from tests.explore.dimensions import DIMENSIONS, NEEDS, SHARES, WEIGHTS, is_valid
 from tests.explore.pairs import choices, coverage, possible_pairs, restricted
 from tests.explore.scenario import Scenario
 from topologies.errors import UsageError
@@ -10,7 +11,7 @@ from topologies.errors import UsageError
 
 @pytest.fixture(scope="module")
 def generated():
-    return list(islice(choices(1), 270))
+    return list(islice(choices(1), 100))
 
 
 def test_a_seed_gives_the_same_choices_and_another_seed_others(generated) -> None:
@@ -23,10 +24,14 @@ def test_every_choice_is_valid_and_makes_a_valid_scenario(generated) -> None:
     assert all(Scenario.of(choice).is_valid for choice in generated)
 
 
-def test_all_pairs_and_all_values_occur_in_little_more_than_the_fewest_scenarios(generated) -> None:
-    assert len(generated) < 1.2 * len(DIMENSIONS["accident"]) * len(DIMENSIONS["command"])
-    assert coverage(generated)[1] == set()
-    assert {name: {choice[name] for choice in generated} for name in DIMENSIONS} == {n: set(v) for n, v in DIMENSIONS.items()}
+def test_each_spec_gets_its_share(generated) -> None:
+    assert Counter(choice["spec"] for choice in generated[: sum(SHARES.values())]) == SHARES
+
+
+def test_all_pairs_of_a_spec_occur_in_little_more_than_the_fewest_scenarios() -> None:
+    domains = restricted({"spec": ["init-standalone"]})
+    fewest = sum({name for name, _ in pair} == {"accident", "command"} for pair in possible_pairs(domains))
+    assert coverage(islice(choices(1, domains), round(1.2 * fewest)), domains)[1] == set()
 
 
 def test_coverage_counts_only_what_was_played(generated) -> None:

@@ -7,7 +7,9 @@ import yaml
 import tests.explore
 from tests.explore.dimensions import DIMENSIONS
 from tests.explore.pairs import choices
-from tests.explore.scenario import Accident, Return, Run, Scenario, Wait, spec_of
+from tests.explore.scenario import Accident, Return, Run, Scenario, Wait
+from tests.explore.specs import spec_of
+from tests.live.docker_hosts import HOSTS
 from topologies.errors import InvalidInput
 from topologies.spec.load import parse_spec
 
@@ -66,7 +68,7 @@ def test_the_timing_orders_the_steps(timing, steps) -> None:
 def test_generated_scenarios_survive_their_file_and_have_valid_specs() -> None:
     for scenario in map(Scenario.of, islice(choices(4), 60)):
         assert Scenario.read(scenario.text) == scenario
-        parse_spec(yaml.safe_dump(spec_of(scenario)), {}).findings.raise_if_invalid(str(scenario))
+        parse_spec(yaml.safe_dump(spec_of(scenario, HOSTS)), {}).findings.raise_if_invalid(str(scenario))
 
 
 def test_every_saved_scenario_can_be_read() -> None:
