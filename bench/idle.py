@@ -8,10 +8,11 @@ from bench.comparison import Comparison
 from bench.crash_targets import plain_servers
 from bench.pulumi_stack import pulumi_stack
 from topologies.hosts.docker_client import docker_client
+from topologies.hosts.node_description import HEALTH_SECONDS
 from topologies.spec.host_names import LOCAL_HOST
 
 RATIO = 2.5
-SETTLE_SECONDS, ROUND_SECONDS = 20, 60
+SETTLE_SECONDS, ROUND_SECONDS = 20, 2 * HEALTH_SECONDS
 ENGINE = {"name": "redis", "version": "8.8"}
 
 
@@ -22,7 +23,7 @@ def compare(rounds: int) -> list[Comparison]:
 
 def _compare(topology: str, rounds: int) -> Comparison:
     spec = {"topology": topology, "engine": ENGINE}
-    with pulumi_stack("idle", spec) as stack, plain_servers(spec) as plain:
+    with pulumi_stack(f"idle-{topology}", spec) as stack, plain_servers(spec) as plain:
         sides = [node.container for node in stack.access.inventory.data_nodes], list(plain.containers.values())
         time.sleep(SETTLE_SECONDS)
         readings = [[_read(side) for side in sides]]

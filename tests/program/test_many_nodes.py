@@ -100,7 +100,7 @@ def test_the_program_converts_no_more_values_for_a_node_when_there_are_more_node
 
 
 def test_a_docker_host_runs_no_more_health_checks_when_it_has_more_nodes() -> None:
-    for shards, seconds in ((3, "30s"), (20, "40s"), (48, "96s")):
+    for shards, seconds in ((3, "45s"), (25, "50s"), (48, "96s")):
         found = {one.inputs["healthcheck"]["interval"] for one in registered(shards).resources if one.typ == CONTAINER
                  if "healthcheck" in one.inputs}  # fmt: skip
         assert found == {seconds}

@@ -147,7 +147,11 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
             raise CheckFailed(
                 f"stack {access.inventory.stack} is a standby, and its other site is managed elsewhere",
                 Remedy.DOCKER(
-                    None, "cp", f"{kept.container}:{kept.path}", ".", then="load the files into an empty stack with `replay`"
+                    _engine_of(access.inventory, kept),
+                    "cp",
+                    f"{kept.container}:{kept.path}",
+                    ".",
+                    then="load the files into an empty stack with `replay`",
                 ),
                 _discard(access.inventory, ()),
             )
@@ -155,6 +159,10 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
         observation.require_no_standby("a merge")
     require_primaries(observation, access.inventory)
     return access
+
+
+def _engine_of(inventory: Inventory, kept: KeptFiles) -> str:
+    return inventory.engine_address(kept.host if isinstance(kept, ForgottenFiles) else inventory.node(kept.node).docker_host)
 
 
 def _discard(inventory: Inventory, folders: Sequence[KeptFiles]) -> Advice:

@@ -8,7 +8,7 @@ from topologies.hosts.container import MIB, ContainerDescription, HealthCheck, M
 from topologies.plan.config_files import CONFIG, DATA, health_command, start_command
 from topologies.plan.nodes import Plan, PlannedNode
 
-HEALTH_SECONDS = 30
+HEALTH_SECONDS = 45
 """Docker's work for one check costs as much CPU time as an idle server takes in 15 s. Existing nodes keep their interval."""
 CHECKS_PER_SECOND = 1
 """Maximum health check rate per Docker host. Each check starts a process in a container and takes about 0.15 s of CPU time."""

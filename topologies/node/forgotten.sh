@@ -50,18 +50,16 @@ last_verdict() {
     verdict_on "$DATA" "$history"
 }
 
+counts_this_host() { case $1 in *",$HOST,"*) ;; *) return 1 ;; esac; }
+
 # A host that is being drained knows that itself. The supervisor stops the server as on any SIGTERM.
 stop_if_forgotten() {
     # shellcheck disable=SC2034 # `send` reads it
-    local reply_seconds=1 supervisor
-    case ,$HOSTS,:$(shown_hosts) in
-        *:) sleep 1 && return ;;
-        *:*",$HOST,"*) sleep 10 && return ;;
-        *",$HOST,"*) is_outside || { sleep 1 && return; } ;;
-        *) sleep 10 && return ;;
-    esac
-    if [ "$KIND" = data ]; then
-        me CLIENT PAUSE "$PAUSE_MS" WRITE >/dev/null
+    local reply_seconds=1 lists supervisor
+    lists=$(shown_hosts)
+    if counts_this_host "$lists" || ! counts_this_host ",$HOSTS,"; then sleep 10 && return; fi
+    if [ -z "$lists" ] || ! is_outside; then sleep 1 && return; fi
+    if [ "$KIND" = data ] && [ "$(me CLIENT PAUSE "$PAUSE_MS" WRITE)" = OK ]; then
         me CONFIG SET shutdown-timeout 0 >/dev/null
         last_verdict > "$LAST_VERDICT"
     fi
@@ -71,8 +69,13 @@ stop_if_forgotten() {
     sleep 60
 }
 
-# A sentinel has no watcher, so its health check starts this job.
-watch_without_quorum() { while alive && ! has_quorum; do stop_if_forgotten; done; }
+# A sentinel has no samples. Its start and its health check keep this job running, which looks more often than a host can be forgotten.
+watch_quorum() {
+    while alive; do
+        command . "$config/node.env"
+        if has_quorum; then sleep 15; else stop_if_forgotten; fi
+    done
+}
 
 has_quorum() { case $(ask monitor 127.0.0.1 "$PORT" SENTINEL CKQUORUM "$SERVICE") in NOQUORUM*) return 1 ;; esac; }
 

@@ -31,7 +31,7 @@ case $answer in
 esac
 if [ "$KIND" = sentinel ]; then
     tune_sentinel || exit
-    [ -z "${HOSTS:-}" ] || has_quorum || { server=$(server_processes) && run_job watch_without_quorum >> "$log" 2>&1; }
+    [ -z "${HOSTS:-}" ] || { server=$(server_processes) && run_job watch_quorum >> "$log" 2>&1; }
     exit 0
 fi
 

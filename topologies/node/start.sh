@@ -86,7 +86,12 @@ stopping='' left=''
 server=$!
 trap on_stop TERM INT
 remember server
-if [ "$KIND" = sentinel ]; then await 10 tune_sentinel >/dev/null & else start_watcher; fi
+if [ "$KIND" = sentinel ]; then
+    await 10 tune_sentinel >/dev/null &
+    [ -z "${HOSTS:-}" ] || run_job watch_quorum
+else
+    start_watcher
+fi
 
 # A signal ends `wait` with a status of its own. The server's status is still there, even if it has ended during the trap.
 while :; do

@@ -67,7 +67,7 @@ def await_log(stack: Crashes, name: str, text: str) -> None:
 
 
 def check_health_until(stack: Crashes, name: str, text: str) -> None:
-    """Run the health check, as Docker would within half a minute."""
+    """Run the health check, as Docker would within a minute."""
     container = stack.stack.container(name)
 
     def missing() -> str:
