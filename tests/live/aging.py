@@ -6,6 +6,7 @@ import re
 import subprocess
 import time
 from pathlib import Path
+from subprocess import PIPE
 from urllib.parse import urlsplit
 
 from tests.live.harness import ROOT
@@ -27,11 +28,15 @@ module.issue = partial(module.issue, now=datetime.now(UTC) - timedelta(days={nod
 LATER = """
 import time
 from datetime import timedelta
+from types import SimpleNamespace
 import time_machine
+from grpc._cython import cygrpc
 from topologies.security import certificate_authority
 
 certificate_authority.CLOCK_SKEW = timedelta(days=12 * 365)
 time_machine.travel(time.time() + {days} * 86400).start()
+cygrpc.time = SimpleNamespace(time=time_machine.escape_hatch.time.time, sleep=time.sleep)  # its deadlines go to C code
+time_machine.escape_hatch = None  # or topologies.real_time would use it
 """
 """Moves the clock of the toolkit's processes. Containers keep the real one, so certificates begin early enough for both."""
 
@@ -49,7 +54,8 @@ def run_cron(user, stack):
     """Run the page's line with cron's PATH, outside the spec's folder. Returns its exit code, and what cron would mail."""
     (block,) = re.findall(r"^```crontab\n(.*?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)
     command = block.split(maxsplit=5)[5].replace("shop", stack).replace("/.local/bin/", "/bin/")
-    cron = dataclasses.replace(user, folder=Path(user.env["HOME"]), env={**user.env, "PATH": "/usr/bin:/bin"})
+    home = Path(user.env["HOME"])
+    cron = dataclasses.replace(user, folder=home, env={**user.env, "PATH": f"{home}/ssh/bin:/usr/bin:/bin"})
     done = cron.attempt("sh", "-c", command)
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
@@ -74,9 +80,10 @@ class Application:
         checks = ["-CAfile", self.ca_file, "-no-CApath", "-no-CAstore", "-verify_return_error"]
         checks += ["-attime", str(int(time.time() + days * DAY))]
         checks += ["-verify_ip", host] if host[0].isdigit() else ["-verify_hostname", host]
-        done = subprocess.run(
-            ["openssl", "s_client", "-quiet", "-connect", f"{host}:{port}", *checks],
-            input=f"AUTH app {self.connection['password']}\r\n{command}\r\nQUIT\r\n",
-            capture_output=True, text=True, timeout=30, check=False,
-        )  # fmt: skip
-        return done.stdout.splitlines()[1] if done.stdout else done.stderr
+        client = ["timeout", "30", "openssl", "s_client", "-quiet", "-connect", f"{host}:{port}", *checks]
+        with subprocess.Popen(client, stdin=PIPE, stdout=PIPE, stderr=PIPE, text=True) as process:
+            process.stdin.write(f"AUTH app {self.connection['password']}\r\n{command}\r\n")
+            process.stdin.close()
+            _login, reply = process.stdout.readline(), process.stdout.readline()
+            process.terminate()
+            return reply.strip() or process.stderr.read()

@@ -1,5 +1,6 @@
 """A new user: not root, with an empty home, an empty folder and the installed package, who follows the tutorial."""
 
+import dataclasses
 import os
 import re
 import shlex
@@ -7,9 +8,11 @@ import subprocess
 import sys
 from pathlib import Path
 
+from tests.live.docker_hosts import Machines
 from tests.live.harness import ROOT, engine, fresh_name
 from tests.live.programs import Program, remove_components
 from tests.live.shown_output import examples_in, missing_lines
+from tests.live.ssh_servers import SshServers
 from topologies.drills.events import Fault
 from topologies.drills.history import read_history
 from topologies.drills.runner import HISTORY
@@ -51,6 +54,13 @@ def new_user(installation: Path, *requirements: str, python: str = PYTHON) -> Pr
     user.run(f"{home}/venv/bin/pip", "install", "--quiet", "--no-compile", *requirements)
     (home / "bin" / "redis-topologies").symlink_to(home / "venv" / "bin" / "redis-topologies")  # as pipx does
     return user
+
+
+def with_ssh(user: Program, machines: Machines) -> Program:
+    """The same user with a login on each of the hosts, through the `ssh` in ~/ssh/bin."""
+    servers = SshServers(machines, Path(user.env["HOME"], "ssh"))
+    give_to_user(servers.folder)
+    return dataclasses.replace(user, env={**user.env, **servers.environment(user.env["PATH"])})
 
 
 def wheel_of(installation: Path) -> str:

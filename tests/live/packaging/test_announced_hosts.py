@@ -1,9 +1,7 @@
 """A cluster that `init` wrote serves clients that have only its URL, while hosts are replaced. The tests run in order."""
 
-import dataclasses
 import json
 import re
-import subprocess
 
 import pytest
 import yaml
@@ -12,24 +10,20 @@ from redis.exceptions import RedisClusterException
 
 from tests.live.docker_hosts import HOSTS
 from tests.live.harness import build_image, fresh_name
-from tests.live.new_user import WITHOUT_TIME_LIMITS, give_to_user, new_user, wheel_of
+from tests.live.new_user import WITHOUT_TIME_LIMITS, new_user, wheel_of, with_ssh
 from tests.live.programs import remove_components
+from tests.live.ssh_servers import SSH_HOSTS
 from tests.waiting import wait_until
 
 COMMAND = "redis-topologies"
-ADDED = {"tls": "required", "hosts": HOSTS, "engine": {"version": "8.0"}, "healing": {"spread": False}}
+ADDED = {"tls": "required", "hosts": SSH_HOSTS, "engine": {"version": "8.0"}, "healing": {"spread": False}}
 SECONDS = 60
 
 
 @pytest.fixture(scope="module")
 def user(machines, installation):
     build_image("redis-8.0")
-    user, stack = new_user(installation, wheel_of(installation)), fresh_name("shop")
-    certificates = user.folder / "certs"
-    subprocess.run(["cp", "-r", machines.environment["DOCKER_CERT_PATH"], certificates], check=True)
-    hosts = {**machines.environment, "DOCKER_CERT_PATH": str(certificates), "REQUESTS_CA_BUNDLE": str(certificates / "ca.pem")}
-    user = dataclasses.replace(user, stack=stack, env={**user.env, **hosts})
-    give_to_user(user.folder)
+    user, stack = with_ssh(new_user(installation, wheel_of(installation)), machines), fresh_name("shop")
     user.run(COMMAND, "init", stack, "--topology", "cluster")
     with (user.folder / f"{stack}.yaml").open("a") as spec:
         spec.write(yaml.safe_dump(ADDED) + WITHOUT_TIME_LIMITS)

@@ -1,10 +1,8 @@
 """Stacks of the installed package grow old with nothing but the cron line of docs/production.md."""
 
-import dataclasses
 import json
 import re
 import shutil
-import subprocess
 from contextlib import contextmanager
 from itertools import product
 from pathlib import Path
@@ -14,12 +12,12 @@ import pytest
 import yaml
 
 from tests.live.aging import DAY, ISSUED_EARLIER, LATER, PAGE, Application, run_cron, with_startup_code
-from tests.live.docker_hosts import HOSTS
 from tests.live.harness import build_image, fresh_name
-from tests.live.new_user import give_to_user, new_user, wheel_of
+from tests.live.new_user import give_to_user, new_user, wheel_of, with_ssh
 from tests.live.programs import remove_components
 from tests.live.receivers import WebServer, bridge_address, serving
 from tests.live.rest import USER, rest_server
+from tests.live.ssh_servers import SSH_HOSTS
 from tests.unit.security.company import issued, write
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
@@ -130,16 +128,13 @@ def test_a_schedule_that_was_off_for_too_long_ends_the_outage(user, tmp_path, da
 def stack_of_page(user, machines):
     """The operator, and the name of the page's stack, which is not up yet."""
     spec = yaml.safe_load(re.search(r"^```yaml\n(.*?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)[1])
-    certificates = user.folder / "certs"
-    subprocess.run(["cp", "-r", machines.environment["DOCKER_CERT_PATH"], certificates], check=True)
-    hosts = {**machines.environment, "DOCKER_CERT_PATH": str(certificates), "REQUESTS_CA_BUNDLE": str(certificates / "ca.pem")}
-    operator = dataclasses.replace(user, env={**user.env, **hosts})
+    operator = with_ssh(user, machines)
     with rest_server() as rest, serving(WebServer(bridge_address())) as web:
         spec["backup"] |= {"repository": rest.place, "ca": Path(rest.ca_file).read_text()}
         for name, text in {"app.password": "a" * 48, "RESTIC_REST_USERNAME": USER, "RESTIC_REST_PASSWORD": rest.password}.items():
             (user.folder / name).write_text(text)
             (user.folder / name).chmod(0o600)
-        with declared(operator, spec | {"hosts": HOSTS, "monitoring": {"webhook": web.url}}) as stack:
+        with declared(operator, spec | {"hosts": SSH_HOSTS, "monitoring": {"webhook": web.url}}) as stack:
             operator.run(COMMAND, "hosts", "join", "--stack", stack)
             yield operator, stack
 
@@ -174,6 +169,6 @@ def test_the_stack_of_the_page_serves_for_eleven_years(stack_of_page, tmp_path):
 
     assert told is not None and 3650 - told > 6 * 30
     assert len(files) < 15, "something was renewed more than once a year"
-    assert files[max(files)] == files[min(files)], "something else grows"
     today.run(COMMAND, "backup", "create", "--stack", stack)
     assert json.loads(today.run(COMMAND, "connection", "--stack", stack, "--json"))["ca"].count("BEGIN CERTIFICATE") == 1
+    assert files[max(files)] == files[min(files)], "something besides logs and Pulumi's history grows"
