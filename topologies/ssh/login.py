@@ -132,16 +132,17 @@ class Logins:
 
     def __init__(self, destination: Destination, prefix: Path) -> None:
         self._destination, self._prefix = destination, prefix
-        self._count = 0
+        self.count = 0
+        self._users_path = ""
         self._ssh: subprocess.Popen[bytes] | None = None
 
     def log_in(self) -> Login:
-        """Raises SshError. Only the first login may be the user's master: later ones replace a login that is dead or full."""
+        """Raises SshError. A later login replaces one that is dead or full, so the user's master is then the last resort."""
         try:
-            login = (None if self._count else self._users_master()) or self._own_master()
+            login = self._another() if self.count else self._users_master() or self._own_master()
         except OSError as error:
             raise SshError(f"ssh shares no connection: {error}") from None
-        self._count += 1
+        self.count += 1
         return login
 
     def cancel(self) -> None:
@@ -150,6 +151,14 @@ class Logins:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(ssh.pid, signal.SIGTERM)
 
+    def _another(self) -> Login:
+        try:
+            return self._own_master()
+        except SshError:  # perhaps for lack of a second factor
+            with contextlib.suppress(OSError):
+                return Login(self._users_path, is_ours=False)
+            raise
+
     def _users_master(self) -> Login | None:
         """The master that runs at the user's ControlPath. It is started if the user's ControlPersist asks for one."""
         command = ["ssh", "-G", *self._destination.arguments]
@@ -157,6 +166,7 @@ class Logins:
         config = {name: value for name, _, value in (line.partition(" ") for line in os.fsdecode(printed).splitlines())}
         if (path := config.get("controlpath", "none")) == "none":
             return None
+        self._users_path = path
         with contextlib.suppress(OSError):
             return Login(path, is_ours=False)
         if config.get("controlmaster") != "auto" or config.get("controlpersist", "no") == "no":
@@ -165,7 +175,7 @@ class Logins:
         return Login(path, is_ours=False)
 
     def _own_master(self) -> Login:
-        path = f"{self._prefix}.{os.getpid()}.{self._count}"
+        path = f"{self._prefix}.{os.getpid()}.{self.count}"
         self._start("-o", "ControlMaster=yes", "-o", f"ControlPersist={PERSIST_SECONDS}", "-S", _literal(path))
         return Login(path, is_ours=True)
 

@@ -88,7 +88,7 @@ class Exchange:
         request = self._request
         reads = request.words[0] in (b"GET", b"HEAD") and not (request.length or request.is_chunked or request.upgrades)
         for _ in range(2 if reads else 1):
-            session = self._pool.take()
+            session = self._pool.take(is_stream=request.upgrades)
             with self._lock:
                 if self._is_abandoned:
                     self._pool.give_back(session)

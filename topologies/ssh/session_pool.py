@@ -9,8 +9,7 @@ from topologies.ssh.login import Login, Logins, Session, SessionRefused, SshErro
 
 MAX_SESSIONS = 10
 """sshd's default. It logs an error for each session beyond its limit."""
-GROW_SECONDS = 0.05
-"""A request waits so long for a busy session before another is opened, which starts a `docker` process on the machine."""
+POLL_SECONDS = 0.05
 REFUSED_SECONDS = 0.5
 STARVED_SECONDS = 10.0
 """Sessions that all stay busy for so long may depend on a request that waits for them. That request gets a second login."""
@@ -24,22 +23,27 @@ PING = b"GET /_ping HTTP/1.1\r\nHost: docker\r\n\r\n"
 
 
 class SessionPool:
-    """The sessions to one engine. A background thread opens them, one at a time, while requests are waiting."""
+    """The sessions to one engine. A background thread opens them, one at a time, while requests are waiting.
+
+    Each costs a shell and a `docker` process on the machine. So a request first waits for a busy session for as long as it takes
+    to open one, unless all of them carry streams, which do not give their sessions back.
+    """
 
     def __init__(self, logins: Logins, command: str) -> None:
         self._logins, self._command = logins, command
         self._changed = threading.Condition()
         self._idle: list[Session] = []
         self._sessions: dict[Login, set[Session]] = {}
+        self._streams: set[Session] = set()
         self._current: Login | None = None
         self._is_opening = False
-        self._lent_at = self._next_opening = 0.0
+        self._lent_at = self._next_opening = self._opening_seconds = 0.0
         self._failure: SshError | None = None
 
-    def take(self) -> Session:
+    def take(self, is_stream: bool) -> Session:
         """A session that works, to be given back or discarded. Raises SshError."""
         while True:
-            session = self._wait_for_idle()
+            session = self._wait_for_idle(is_stream)
             if session.has_output():  # it has ended
                 self.discard(session)
             elif time.monotonic() - session.login.heard < IDLE_SECONDS:
@@ -57,6 +61,7 @@ class SessionPool:
     def give_back(self, session: Session) -> None:
         with self._changed:
             session.login.heard = time.monotonic()
+            self._streams.discard(session)
             if session.login is not self._current:
                 self.discard(session)
                 return
@@ -67,9 +72,10 @@ class SessionPool:
         session.close()
         with self._changed:
             self._sessions.get(session.login, set()).discard(session)
+            self._streams.discard(session)
             self._close_if_unused(session.login)
             if not self._failure:  # a server that has refused a session has room again
-                self._next_opening = min(self._next_opening, time.monotonic() + GROW_SECONDS)
+                self._next_opening = min(self._next_opening, time.monotonic() + POLL_SECONDS)
             self._changed.notify()
 
     def close(self) -> None:
@@ -78,7 +84,7 @@ class SessionPool:
             for login in self._sessions:
                 login.close()
 
-    def _wait_for_idle(self) -> Session:
+    def _wait_for_idle(self, is_stream: bool) -> Session:
         began = time.monotonic()
         with self._changed:
             while not self._idle:
@@ -88,15 +94,17 @@ class SessionPool:
                         raise self._failure
                 elif not self._is_opening:
                     self._grow(now - began, now - max(began, self._lent_at))
-                self._changed.wait(GROW_SECONDS)
+                self._changed.wait(POLL_SECONDS)
             self._lent_at = time.monotonic()
+            if is_stream:
+                self._streams.add(self._idle[-1])
             return self._idle.pop()
 
     def _grow(self, waited: float, starved: float) -> None:
         if self._current and starved > STARVED_SECONDS:
             self._retire(self._current)
-        count = len(self._sessions[self._current]) if self._current else 0
-        if not count or (count < MAX_SESSIONS and waited >= GROW_SECONDS):
+        busy = self._sessions[self._current] if self._current else set()
+        if len(busy) < MAX_SESSIONS and (busy <= self._streams or waited >= self._opening_seconds):
             self._is_opening = True
             threading.Thread(target=self._open, daemon=True).start()
 
@@ -120,15 +128,15 @@ class SessionPool:
             login = self._logins.log_in()
             with self._changed:
                 self._sessions[login], self._current, self._lent_at = set(), login, time.monotonic()
+        began = time.monotonic()
         try:
             session = Session(login, self._command)
         except (SessionRefused, OSError) as error:
-            if is_new and login.is_ours:
-                self._retire(login)
-                raise SshError(str(error)) from None
-            if isinstance(error, SessionRefused):
+            if isinstance(error, SessionRefused) and not (is_new and login.is_ours):
                 raise
             self._retire(login)
+            if is_new and (login.is_ours or self._logins.count > 1):  # else a login of our own may still help
+                raise SshError(str(error)) from None
             return
         with self._changed:
             self._sessions.setdefault(login, set()).add(session)
@@ -139,6 +147,7 @@ class SessionPool:
             if is_new or login.is_alive():
                 raise SshError(str(error)) from None
             return
+        self._opening_seconds = min(time.monotonic() - began, 1.0)
         self.give_back(session)
 
     def _retire(self, login: Login) -> None:

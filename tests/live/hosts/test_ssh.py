@@ -200,6 +200,15 @@ def test_the_users_master_is_used_and_stays(servers, user):
     assert servers.new_logins()["a"] == 0
 
 
+def test_a_command_goes_on_when_the_user_has_logged_in_again(servers, user, command):
+    for _ in range(2):
+        servers.configure(f"ControlPath {servers.folder}/masters/%h", "ControlMaster auto")
+        user.run("ssh", "-fN", "-E", "/dev/null", "-o", "ControlPersist=yes", MACHINE)
+        servers.configure("PubkeyAuthentication no", f"ControlPath {servers.folder}/masters/%h")
+        assert command(PING) is True
+        user.run("ssh", "-O", "exit", MACHINE)
+
+
 def test_the_users_control_persist_lets_commands_share_a_login(servers, user):
     servers.configure(f"ControlPath {servers.folder}/masters/%h", "ControlMaster auto", "ControlPersist 10m")
     for _ in range(3):
