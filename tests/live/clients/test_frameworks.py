@@ -60,6 +60,13 @@ def test_frameworks_for_one_server_work_with_a_standalone_stack(start, installed
     assert _refused_commands(access) == []
 
 
+def test_limits_logs_in_to_a_cluster_with_a_password_that_its_url_encodes(make, installed, tmp_path):
+    (tmp_path / "app.password").write_text("a p@ss:word/100%41, and more")
+    spec = {"topology": "cluster", "replicas": 0, "passwords": {"app": {"file": str(tmp_path / "app.password")}}, **SMALL}
+    url = make(spec).script("connection", "--url").ok().output.strip().replace("redis://", "redis+cluster://")
+    assert _run(["venv/bin/python", str(SCRIPTS / "rate_limits.py"), url], installed, RUN_SECONDS) == "ok\n"
+
+
 def test_frameworks_that_know_clusters_work_with_a_cluster(start, installed: Path) -> None:
     access = start({"topology": "cluster", "replicas": 0, **SMALL}).access()
     urls = _urls(access)
