@@ -32,6 +32,7 @@ from bench import (
     resharding,
     rolling_change,
     sandboxes,
+    ssh,
     status,
     throughput,
 )
@@ -44,6 +45,7 @@ from topologies.errors import ExitCode, UsageError
 COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "provision": provisioning.compare_provisioning,
     "status": status.compare,
+    "ssh": ssh.compare,
     "form": provisioning.compare_forming,
     "rolling": rolling_change.compare,
     "drill": drill_overhead.compare,
