@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from tests.drills.drilling import DRILL_SECONDS, drill, heal, run_drill
+from tests.live.following import follow
 from tests.live.harness import ROOT, Result, Stack, engine, module_stack
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
@@ -30,6 +31,7 @@ from topologies.drills.lock import lock_name
 from topologies.drills.report import journal as journals
 from topologies.errors import ExitCode, ToolkitError
 from topologies.hosts import owned_objects
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 
@@ -218,10 +220,8 @@ def test_what_a_killed_drill_left_is_put_back_by_heal_and_its_history_is_kept(
         process.wait(30)
     assert lock_name(stack.name) in drill_containers(stack)
     assert cut_off_still(stack), "the fault is gone, so there is nothing to heal"
-    run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says(
-        "if it is dead, run", "redis-topologies drill heal"
-    )
-    heal(stack).ok().says("rules in the network of", "removed", "keys of drills on")
+    refusal = run_drill(stack, "crash-primary", tmp_path / "next").failed(ExitCode.BUSY).says("if it is dead")
+    follow(Remedy.HEAL_DRILL, refusal, stack.env).ok().says("rules in the network of", "removed", "keys of drills on")
     stack.wait_healthy(access, HEALTHY_SECONDS)
     assert drill_containers(stack) == []
     records = list(read_history(tmp_path / "history.jsonl"))

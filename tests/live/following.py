@@ -20,7 +20,8 @@ def kind_of(command: str) -> Remedy | None:
 def advised_line(remedy: Remedy, printed: Result | str) -> str:
     """The first command of this kind in what was printed."""
     text = printed if isinstance(printed, str) else printed.text
-    found = [command for command in commands_in(text) if kind_of(command) is remedy]
+    for_people = text.partition('\n{"error": ')[0]  # --json repeats a refusal
+    found = [command for command in commands_in(for_people) if kind_of(command) is remedy]
     assert found, f"no `{' '.join(remedy.words)}` is advised in:\n{text}"
     return found[0]
 

@@ -12,12 +12,14 @@ from docker.models.containers import Container
 from tests.live.backup.test_backup import listed
 from tests.live.backup.test_backup_interrupted import begin
 from tests.live.contents import contents
+from tests.live.following import follow
 from tests.live.harness import LABEL, Stack, engine, run, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import rest_server, unused_place
 from tests.waiting import wait_until
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
 from topologies.errors import ExitCode
+from topologies.next_steps import Remedy
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 from topologies.stack.inventory import Access
@@ -44,11 +46,11 @@ def access(stack: Stack) -> Access:
 
 
 def test_a_repository_with_another_password_is_not_written_to(stack: Stack, access: Access, tmp_path: Any) -> None:
-    stack.script("backup", "create").ok()
+    follow(Remedy.CREATE_BACKUP, stack.script("restore").failed(69).says("has no backup yet"), stack.env).ok()
     key = tmp_path / "key"
     key.write_text(stack.script("backup", "export-key", text=PASSPHRASE).ok().output)
     stack.script("backup", "secret", "password", text="quite another one").ok().says("the former one is kept")
-    stack.script("backup", "create").failed(69).says("has another password", "redis-topologies backup secret password")
+    refusal = stack.script("backup", "create").failed(69).says("has another password")
     stack.script("restore", "--replace").failed(69).says("has another password")
     stack.script("backup", "import-key", str(key), text=PASSPHRASE).failed(65).says("another repository password")
     stack.script("backup", "import-key", str(key), "--replace", text=PASSPHRASE).ok()
@@ -68,7 +70,7 @@ def test_a_repository_with_another_password_is_not_written_to(stack: Stack, acce
         CLIENT_IMAGE,
         f"{HOME}/password.former-1",
     ]
-    stack.script("backup", "secret", "password", text=run(show, stack.env).ok().output).ok()
+    follow(Remedy.STORE_SECRET, refusal, stack.env, text=run(show, stack.env).ok().output).ok()
     stack.script("backup", "verify", "--no-digest").ok()
     assert len(contents(access)) == 500
 
@@ -122,10 +124,10 @@ def test_a_full_repository_is_named_and_no_backup_is_listed(
             client.set(f"noise:{number}", os.urandom(1 << 19))
         before = client.dbsize()
         with kept_mounted(repository_volume(stack.name)) as holder:
-            stack.script("backup", "create").failed(69).says("is full")
+            refusal = stack.script("backup", "create").failed(69).says("is full")
             assert client.dbsize() == before
             assert used_bytes(holder) > 1e6, "else there is nothing to give back"
-            stack.script("backup", "prune").ok()
+            follow(Remedy.PRUNE_BACKUPS, refusal, stack.env).ok()
             assert used_bytes(holder) < 1e6
             for number in range(40):
                 client.delete(f"noise:{number}")

@@ -5,10 +5,12 @@ import shlex
 
 import pytest
 
+from tests.live.following import follow
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
 from topologies.health.shards import live_shards
+from topologies.next_steps import Remedy
 
 pytestmark = pytest.mark.live
 
@@ -49,9 +51,9 @@ def test_a_lost_shard_is_restored_even_after_up(make, spec, option):
     restore = ["restore", "--rebuild", *option]
     lose(stack, 2 if option else 1)
     assert first_advice(stack) == restore
-    stack.script("up").failed(ExitCode.MISSED).says("no copy of the data", f"restore --stack {stack.name} --rebuild")
+    refusal = stack.script("up").failed(ExitCode.MISSED).says("no copy of the data")
     assert first_advice(stack) == restore
-    stack.script(*restore).ok()
+    follow(Remedy.REBUILD, refusal, stack.env).ok()
     assert lost(stack.access(), ledger) == []
     stack.wait_healthy(stack.access(), 60)
     stack.script("status").ok()
@@ -73,10 +75,21 @@ def test_the_loss_can_be_accepted_while_nodes_are_to_leave(make, spec, change, s
     if comes_back_blank:
         stack.script("up").failed(ExitCode.MISSED).says("no copy of the data")
     stack.script("up", "--set", change).failed()
-    stack.script("status").failed().says(f"up --stack {stack.name} --accept-loss")
-    stack.script("up", "--accept-loss").ok().says("these nodes start empty")
+    follow(Remedy.UP_WITH_LOSS, stack.script("status").failed(), stack.env).ok().says("these nodes start empty")
     assert len(stack.access().inventory.data_nodes) == nodes
     stack.script("status").ok()
+
+
+@pytest.mark.full
+def test_after_a_reshard_only_all_shards_can_be_restored(start):
+    stack = start({**CLUSTER, "replicas": 0})
+    before = fill(stack.access(), "before")
+    stack.script("backup", "create", "--no-digest").ok()
+    stack.script("reshard", "--weights", "1=1.02").ok()
+    later = fill(stack.access(), "later", 50)
+    refusal = stack.script("restore", "--shard", "1", "--accept-loss").failed(ExitCode.MISSED).says("Nothing was replaced")
+    follow(Remedy.RESTORE_WITH_LOSS, refusal, stack.env).ok()
+    assert (lost(stack.access(), before), len(lost(stack.access(), later))) == ([], 50)
 
 
 def test_with_consent_a_restore_replaces_damaged_files_that_keep_a_node_from_starting(start):

@@ -9,9 +9,11 @@ from typing import Any
 import pytest
 
 from tests.live.backup.test_archive_agent import moment_of, servers_second, wait_archived
+from tests.live.following import follow
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from topologies.health.observation import observe
+from topologies.next_steps import Remedy
 from topologies.servers.closed_for_restore import FILE
 from topologies.servers.node_connections import Fleet
 
@@ -135,6 +137,18 @@ def test_a_restore_by_files_that_is_interrupted_goes_on(stack: Stack) -> None:
     assert (lost(access, before), len(lost(access, later))) == ([], 50)
     assert closed_volumes(stack) == []
     restart(stack)
+    assert lost(access, before) == []
+
+
+def test_a_restore_that_is_interrupted_can_be_given_up(stack: Stack) -> None:
+    access = stack.access()
+    before = fill(access, "kept", 50)
+    stack.script("backup", "create").ok()
+    assert restore_until(stack, "exchanging the files", interrupt)[0] == 130
+    refusal = stack.script("backup", "create").failed().says("closed to applications")
+    follow(Remedy.ABANDON_RESTORE, refusal, stack.env).ok()
+    assert closed_volumes(stack) == []
+    stack.wait_healthy(access, 60)
     assert lost(access, before) == []
 
 

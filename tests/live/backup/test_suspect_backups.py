@@ -5,9 +5,11 @@ import os
 
 import pytest
 
+from tests.live.following import follow
 from tests.live.harness import deployed_stack, engine
 from tests.live.ledger import fill, lost
 from topologies.backup.docker_objects import agent_container
+from topologies.next_steps import Remedy
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.release]
@@ -32,17 +34,18 @@ def test_an_empty_backup_displaces_no_good_one_in_a_users_folder(tmp_path, pytes
             client.flushall()
         empty = create(stack)
 
-        stack.script("status").failed(10).says(f"backup {empty} is suspect")
+        status = stack.script("status").failed(10).says(f"backup {empty} is suspect")
+        follow(Remedy.CHECK_BACKUPS, status, stack.env).failed(10).says(f"BAD newest: backup {empty} is suspect")
         stack.script("backup", "prune").ok().says(f"{good} kept")
-        stack.script("restore").failed(65).says("0 keys, down from 1,000", f"--backup {good}")
-        stack.script("restore", "--from", good).ok()
+        refusal = stack.script("restore").failed(65).says("0 keys, down from 1,000", f"--backup {good}")
+        follow(Remedy.RESTORE, refusal, stack.env).ok()
         assert lost(access, ledger) == []
 
         agent = engine().containers.get(agent_container(stack.name))
         assert [mount["Mode"] for mount in agent.attrs["Mounts"] if mount["Type"] == "bind"] == ["rw,z"]
         stack.preview("--expect-no-changes").ok()
         agent.stop()
-        stack.script("backup", "accept", empty).ok()
+        follow(Remedy.ACCEPT_BACKUP, refusal, stack.env).ok()
         stack.script("backup", "show", "latest").ok().says(empty)
         create(stack)
         stack.script("backup", "prune").ok().says(f"{empty} removed")

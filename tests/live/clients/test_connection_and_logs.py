@@ -2,8 +2,10 @@
 
 import redis
 
+from tests.live.following import follow
 from tests.live.harness import throw_away_stack
 from topologies.errors import ExitCode
+from topologies.next_steps import Remedy
 
 SPEC = {"topology": "Replication", "replicas": 1, "tls": "yes", "memory": {"maxmemory": "64Mi"}}
 
@@ -19,12 +21,14 @@ def test_the_printed_url_takes_writes_and_the_logs_show_every_node(tmp_path):
             return redis.Redis.from_url(url, ssl_ca_data=ca, decode_responses=True)
 
         assert client().set("visits", 1)
-        stack.script("switchover").ok()
+        follow(Remedy.SWITCHOVER, stack.script("promote").failed(ExitCode.USAGE), stack.env).ok().says("node-2 is primary")
         assert client().incr("visits") == 2
         settings = client("--user", "admin").config_get("repl-backlog-size")
         assert settings["repl-backlog-size"] == str(16 * 1024**2)
 
         stack.container("node-1").kill()
+        refusal = stack.script("cli", "--node", "node-1", "PING").failed(ExitCode.UNREACHABLE)
+        follow(Remedy.DOCKER_LOGS, refusal, stack.env).ok().says("Ready to accept connections")
         lines = stack.script("logs", "--tail", "500").ok().output.splitlines()
         assert {line.split()[0] for line in lines if "Ready to accept connections" in line} == {"node-1", "node-2"}
         assert len(stack.script("logs", "node-2", "--tail", "1").ok().output.splitlines()) == 1

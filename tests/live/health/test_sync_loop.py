@@ -6,10 +6,13 @@ from contextlib import contextmanager
 
 import pytest
 
+from tests.live.following import follow
 from tests.live.harness import deployed_stack
 from tests.live.ledger import fill, lost
+from tests.waiting import wait_until
 from topologies.examination import examine_now
 from topologies.health.diagnosis import diagnose
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import node_client
 from topologies.waiting import Wait
 
@@ -55,3 +58,14 @@ def test_the_loop_is_named_and_the_named_setting_ends_it(tmp_path, pytestconfig)
             stack.script("up").ok()
             stack.script("status").ok()
         assert lost(access, ledger) == []
+
+
+@pytest.mark.full
+def test_a_loop_without_a_known_cure_leads_to_the_logs(start):
+    stack = start(SPEC)
+    access = stack.access()
+    assert stack.container("node-2").exec_run(["chmod", "a-w", "/data"]).exit_code == 0
+    with node_client(access, access.inventory.node("node-1")) as primary, primary.pipeline() as together:
+        together.client_kill_filter(_type="replica").set("more than the backlog", b"x" * 2_000_000).execute()
+    wait_until("the loop", lambda: "" if "full-sync loop" in (line := diagnose(examine_now(access)).line) else line, 60, 1)
+    follow(Remedy.LOGS, stack.script("status").failed(10), stack.env).ok().says("Permission denied")

@@ -6,10 +6,12 @@ from collections.abc import Iterator
 import pytest
 
 from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, Machines, stack_on
+from tests.live.following import follow
 from tests.live.harness import Stack
 from tests.live.ledger import Load, fill, lost
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Fleet
 
 RETURN_SECONDS = 10
@@ -21,7 +23,7 @@ pytestmark = pytest.mark.full
 @pytest.fixture(scope="module")
 def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
     with stack_on(machines, "moves", tmp_path_factory.mktemp("stack"), request.config) as made:
-        made.script("hosts", "join").ok()
+        follow(Remedy.JOIN_HOSTS, made.script("up").failed(), made.env).ok()
         made.script("up").ok()
         yield made
 
@@ -29,7 +31,8 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
 def test_a_host_is_emptied_and_gets_its_share_back_without_a_lost_write(stack: Stack, machines: Machines) -> None:
     with Load(stack.access(), "drain") as load:
         load.wait_for(200)
-        stack.script("hosts", "drain", "a").ok()
+        refusal = stack.script("hosts", "forget", "a").failed(ExitCode.MISSED).says("host a is not lost")
+        follow(Remedy.DRAIN_HOST, refusal, stack.env).ok()
         assert {node.docker_host for node in stack.access().inventory.nodes} == {"b", "c"}
         assert machines.names("a", "container", "--all") == [f"redis-{stack.name}-carrier"]
         stack.script("hosts", "resume", "a").ok()
@@ -59,7 +62,6 @@ def test_a_backup_brings_back_what_was_deleted(stack: Stack) -> None:
 
 
 def test_the_nodes_of_a_host_that_never_returns_are_made_anew_and_the_old_ones_stay_out(stack: Stack, machines: Machines) -> None:
-    stack.script("hosts", "forget", "c").failed(ExitCode.MISSED).says("host c is not lost")
     access = stack.access()
     before = fill(access, "forget")
     there = [node.name for node in access.inventory.data_nodes if node.docker_host == "c"]
@@ -67,11 +69,20 @@ def test_the_nodes_of_a_host_that_never_returns_are_made_anew_and_the_old_ones_s
     machines.tell("lose", "3")
     for primary in primaries:
         stack.wait_promoted(access, primary, FAILOVER_SECONDS)
-    stack.script("hosts", "forget", "c").ok()
+    follow(Remedy.FORGET_HOST, stack.script("hosts", "drain", "a").failed(ExitCode.UNREACHABLE), stack.env).ok()
     stack.script("status").ok()
     stack.script("rotate", "passwords", "--grace", "1s").ok()  # a host that is off does not hinder it
     machines.tell("restart", "3")
     time.sleep(RETURN_SECONDS)
     access = stack.access()
-    stack.script("status").ok()
+    status = stack.script("status").ok().says("host c is back")
+    assert lost(access, before) == []
+
+    follow(Remedy.DOCKER, status, stack.env).ok()
+    follow(Remedy.DELETE_VOLUMES, status, stack.env).ok()
+    follow(Remedy.DOCKER, status.text.partition("volume")[2], stack.env).ok().says("left the swarm")
+    follow(Remedy.JOIN_HOSTS, status, stack.env).ok()
+    follow(Remedy.RESUME_HOST, status, stack.env).ok()
+    access = stack.access()
+    assert {node.docker_host for node in access.inventory.nodes} == set(HOSTS)
     assert lost(access, before) == []

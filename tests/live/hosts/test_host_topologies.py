@@ -1,18 +1,22 @@
 """On three Docker hosts, every topology changes its shape under load, and survives the loss of a host as it promises."""
 
 import re
+import subprocess
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 import pytest
 
-from tests.live.docker_hosts import FAILOVER_SECONDS, HOSTS, MOST_LOST, SPEC, Machines, stack_on
+from tests.live.docker_hosts import ENVIRONMENT, FAILOVER_SECONDS, HOSTS, MOST_LOST, SPEC, Machines, stack_on
+from tests.live.following import follow
 from tests.live.harness import Stack
 from tests.live.ledger import Load, fill, lost
+from tests.waiting import wait_until
 from topologies.drills.faults.process import FIND_SERVER
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
+from topologies.next_steps import Remedy
 from topologies.stack.inventory import Access, NodeEntry
 
 BACK_SECONDS = 90
@@ -106,9 +110,10 @@ def test_the_only_copy_on_a_forgotten_host_can_be_used_again(up: BringUp, machin
     with up({**COMMON, "topology": "standalone"}) as stack:
         before = fill(stack.access(), "before")
         primary, number = lose_primary(stack, machines)
-        host, forget = primary.docker_host, ("hosts", "forget", primary.docker_host)
-        stack.script(*forget).failed(ExitCode.MISSED).says(f"no other host that answers has the data of {primary.name}")
-        stack.script(*forget, "--accept-loss").ok()
+        host = primary.docker_host
+        refusal = stack.script("hosts", "forget", host).failed(ExitCode.MISSED)
+        refusal.says(f"no other host that answers has the data of {primary.name}")
+        follow(Remedy.FORGET_HOST_WITH_LOSS, refusal, stack.env).ok()
         machines.tell("restart", number)
         stack.script("up").ok().says(f"host {host} has data of {primary.name} from an earlier time, which stays")
         machines.docker(host, "swarm", "leave", "--force")
@@ -121,6 +126,35 @@ def test_the_only_copy_on_a_forgotten_host_can_be_used_again(up: BringUp, machin
         access = stack.access()
         assert access.inventory.node(primary.name).docker_host == host
         assert lost(access, before) == []
+
+
+@contextmanager
+def managers_cut_off() -> Iterator[None]:
+    """A firewall on each host closes the port of the swarm's managers."""
+
+    def rules(action: str) -> None:
+        for number in range(1, len(HOSTS) + 1):
+            rule = f"iptables {action} INPUT -p tcp --dport 2377 -j REJECT --reject-with tcp-reset"
+            subprocess.run(["ip", "netns", "exec", f"rt{ENVIRONMENT}-h{number}", *rule.split()], check=True)
+
+    rules("-I")
+    try:
+        yield
+    finally:
+        rules("-D")
+
+
+def test_the_check_of_the_hosts_says_why_a_swarm_has_no_leader(machines: Machines, tmp_path, pytestconfig) -> None:
+    def swarm_error() -> str:
+        return machines.docker("a", "info", "--format", "{{.Swarm.Error}}").strip()
+
+    with stack_on(machines, "leader", tmp_path, pytestconfig) as stack:
+        stack.script("hosts", "join").ok()
+        with managers_cut_off():
+            wait_until("the loss of the leader", lambda: "" if swarm_error() else "it leads", BACK_SECONDS, 1)
+            refusal = stack.script("up").failed().says("the swarm has no leader")
+            follow(Remedy.CHECK_HOSTS, refusal, stack.env).failed(ExitCode.MISSED).says("open TCP 2377")
+        wait_until("a leader", swarm_error, BACK_SECONDS, 1)
 
 
 def test_without_sentinels_a_person_replaces_the_primary_of_a_lost_host(up: BringUp, machines: Machines) -> None:

@@ -4,8 +4,6 @@ The stack has TLS, so a server cannot say why it rejects a connection. Its recei
 container has no host networking.
 """
 
-import re
-import shlex
 import socket
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -14,12 +12,14 @@ from threading import Thread
 
 import pytest
 
-from tests.live.harness import Stack, build_image, engine, run, throw_away_stack
+from tests.live.following import follow
+from tests.live.harness import Result, Stack, build_image, engine, throw_away_stack
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes, query, show_old_certificate
 from tests.live.receivers import WebServer, bridge_address, serving
 from tests.waiting import wait_until
 from topologies.errors import ExitCode, ToolkitError
 from topologies.monitoring import image
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Link, endpoint
 
 pytestmark = pytest.mark.full
@@ -89,11 +89,8 @@ def in_background(link: Link, *command: str | int) -> None:
     Thread(target=send, daemon=True).start()
 
 
-def follow_advice(stack: Stack, pattern: str) -> str:
-    """Run the command of `status` that matches; returns its output."""
-    status = stack.script("status").failed(ExitCode.UNREACHABLE)
-    (advice,) = re.findall(pattern, " ".join(status.text.split()))
-    return run(shlex.split(advice), stack.env).text
+def blocked_status(stack: Stack) -> Result:
+    return stack.script("status").failed(ExitCode.UNREACHABLE)
 
 
 def await_health(stack: Stack) -> None:
@@ -127,8 +124,8 @@ def test_a_leak_of_connections_hides_no_alert(stack: Stack, link: Link, receiver
             assert not query(f'redis_errors_total{{stack="{stack.name}", err="OOM"}}')
             assert receiver.received(text="refused writes with OOM")
             assert not {"RedisNodeDown", "RedisShardWithoutPrimary"} & set(receiver.alerts)
-            stack.script("status").failed(ExitCode.UNREACHABLE).says("as many as maxclients allows", "through its published port")
-            follow_advice(stack, r"docker restart \S+")
+            status = blocked_status(stack).says("as many as maxclients allows", "through its published port")
+            follow(Remedy.DOCKER, status, stack.env).ok()
             await_health(stack)
 
 
@@ -148,8 +145,9 @@ def test_an_endless_script_is_reported_and_the_advice_ends_it(stack: Stack, link
     link.ask("SET", "before", "kept")
     in_background(link, "EVAL", f"redis.call('set', 'half', 'done') {ENDLESS}", 0)
     await_alerts(receiver, "RedisScriptBlocks")
-    assert "UNKILLABLE" in follow_advice(stack, r"redis-topologies cli .*? KILL")
-    follow_advice(stack, r"docker restart -t 0 [\w-]+")
+    status = blocked_status(stack)
+    follow(Remedy.CLI, status, stack.env).says("UNKILLABLE")
+    follow(Remedy.DOCKER, status, stack.env).ok()
     await_health(stack)
     assert link.ask("MGET", "before", "half") == ["kept", None]
 
@@ -157,7 +155,7 @@ def test_an_endless_script_is_reported_and_the_advice_ends_it(stack: Stack, link
 def test_a_script_that_has_not_written_is_ended_without_a_restart(stack: Stack, link: Link) -> None:
     in_background(link, "EVAL", ENDLESS, 0)
     wait_until("the cause", lambda: "" if "blocked by a script" in stack.script("status").text else "none", SCRAPE_SECONDS)
-    assert "OK" in follow_advice(stack, r"redis-topologies cli .*? KILL")
+    follow(Remedy.CLI, blocked_status(stack), stack.env).ok().says("OK")
     stack.script("status").ok()
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from tests.live.following import follow
 from tests.live.harness import Stack, build_image, engine, throw_away_stack
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, command, firing, page_in_browser, query
 from tests.live.receivers import HANG_UP, MailServer, WebServer, serving
@@ -17,6 +18,7 @@ from tests.waiting import wait_until
 from topologies.errors import ExitCode, Unreachable
 from topologies.monitoring import image
 from topologies.monitoring.shared_container import ask
+from topologies.next_steps import Remedy
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.node_connections import Link
 
@@ -153,10 +155,11 @@ class TestReceiversThatFail:
         seen = (log, state, series, json.dumps([container.attrs, container.top()]), ask("/api/v1/status/config"))
         assert [SECRET in text for text in (*seen, stack.script("status", "--json").text)] == [False] * 6
 
-
-def test_receivers_that_work_again_end_the_problem(stack: Stack) -> None:
-    command(stack, "alerts", "test").ok()
-    stack.script("status").ok()
+    def test_receivers_that_work_again_end_the_problem(self, stack: Stack, web: WebServer) -> None:
+        status = stack.script("status").failed(ExitCode.MISSED)
+        web.statuses.clear()
+        follow(Remedy.TEST_ALERTS, status, stack.env).ok()
+        stack.script("status").ok()
 
 
 def test_a_silence_holds_back_alerts_but_no_tests_or_heartbeats(stack: Stack, web: WebServer) -> None:

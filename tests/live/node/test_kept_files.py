@@ -8,6 +8,7 @@ import pytest
 
 from tests.drills.drilling import journal_of, run_drill
 from tests.live.faults import stop_together
+from tests.live.following import follow
 from tests.live.harness import Result, Stack, run
 from tests.live.ledger import Load, wait_until_durable
 from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
@@ -15,6 +16,7 @@ from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.health.observation import observe
 from topologies.hosts.kept_files import list_kept_files
+from topologies.next_steps import Remedy
 
 REDIS, VALKEY = {}, {"name": "valkey", "version": "9.1"}
 AOF, RDB = {"policy": "aof"}, {"policy": "rdb"}
@@ -222,10 +224,11 @@ def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command
     outages.ask("node-1", "DEL", "lost")
 
     stack.script("status").failed(10).says("may hold writes that the stack lacks")
-    kept(stack, "merge").failed(10).says("1 missing key written and found", "node-2/20260101T000000Z cannot be merged")
+    merge = kept(stack, "merge").failed(10).says("1 missing key written and found", "node-2/20260101T000000Z cannot be merged")
     assert outages.ask("node-1", "GET", "lost") == "x"
-    kept(stack, "list").failed(10).says("were merged into the stack", "may hold writes")
-    kept(stack, "discard", "node-2/20260101T000000Z", "--accept-loss").ok()
+    mistyped = kept(stack, "discard", "node-2").failed(64)
+    follow(Remedy.LIST_KEPT, mistyped, stack.env).failed(10).says("were merged into the stack", "may hold writes", "node-2/2026")
+    follow(Remedy.DISCARD_KEPT, merge, stack.env).ok()
     assert verdicts(outages) == ["merged"]
     assert_silent(outages)
 

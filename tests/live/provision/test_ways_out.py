@@ -3,8 +3,6 @@
 import contextlib
 import json
 import os
-import re
-import shlex
 import signal
 import subprocess
 import sys
@@ -13,9 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.live.following import follow
 from tests.live.harness import ROOT, deployed_stack, engine, run
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.errors import ExitCode
+from topologies.next_steps import Remedy
 
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ENGINES = [
@@ -27,13 +27,6 @@ SECONDS = 120
 
 def command(stack, *words):
     return run([sys.executable, "-m", "topologies.commands", *words], stack.env)
-
-
-def follow(stack, message, verb):
-    """Run the first command of this kind that a message advises."""
-    advice = re.search(rf"`redis-topologies ({verb} [^`]+)`", " ".join(message.split()))
-    assert advice, message
-    return command(stack, *shlex.split(advice[1]))
 
 
 def on_volume(inventory, name, script):
@@ -65,11 +58,11 @@ def test_a_stack_whose_nodes_all_stopped_as_replicas_comes_back(server, restores
 
         refused = stack.script("up").failed(ExitCode.MISSED)
 
-        follow(stack, refused.errors, "status").failed(ExitCode.MISSED).says("there is no primary")
+        follow(Remedy.STATUS, refused, stack.env).failed(ExitCode.MISSED).says("there is no primary")
         stack.script("logs", "node-1").ok().says("Ready to accept connections")
         stack.script("cli", "--node", "node-2", "DBSIZE").ok().says("200")
         stack.script("repair", "--dry-run").says("there is no primary")
-        follow(stack, refused.errors, "switchover").ok()
+        follow(Remedy.TAKEOVER, refused, stack.env).ok()
         if restores:
             stack.script("restore", "--accept-loss").ok().says(f"this replaces the data of stack {stack.name}", "200 keys")
         stack.script("up").ok()

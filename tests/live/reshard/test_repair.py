@@ -11,12 +11,15 @@ import pytest
 from redis.crc import key_slot
 
 from tests.live.faults import hang, kill_servers
+from tests.live.following import follow
 from tests.live.harness import Stack, module_stack
 from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
+from topologies.health.observation import observe
 from topologies.health.slots import ClusterSlots
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import cluster_nodes, text
 from topologies.stack.inventory import Access
@@ -114,7 +117,8 @@ def test_a_move_whose_mover_was_killed_goes_on(stack: Stack, access: Access, led
     repaired(stack, "interrupted", left=("too_few_voters",))  # the move empties one of three shards
     assert assert_whole(access).slots_of(THREE) == []
     assert lost(access, ledger) == []
-    stack.script("reshard").ok()
+    follow(Remedy.RESHARD, stack.script("status").failed(10), stack.env).ok()
+    assert assert_whole(access).slots_of(THREE)
 
 
 @pytest.mark.release
@@ -151,10 +155,21 @@ def test_a_slot_that_nobody_owns_goes_to_whoever_has_its_keys(stack: Stack, acce
     order(fleet, ONE, "CLUSTER", "SETSLOT", untold, "NODE", live.node_id(THREE))
     order(fleet, THREE, "CLUSTER", "SETSLOT", untold, "STABLE")
     order(fleet, ONE, "CLUSTER", "DELSLOTS", dropped)
-    repaired(stack, "unowned")
+    follow(Remedy.PLAN_REPAIR, stack.script("reshard").failed(), stack.env).failed(10).says(str(untold), str(dropped))
+    follow(Remedy.REPAIR, stack.script("status").failed(), stack.env).ok()
     after = assert_whole(access)
     assert (after.owners[untold], after.owners[dropped]) == (THREE, ONE)
     assert lost(access, ledger) == []
+
+
+def test_a_replica_that_was_moved_returns_to_its_shard(stack: Stack, access: Access, fleet: Fleet) -> None:
+    stack.wait_healthy(access, 20)
+    order(fleet, "node-2-2", "CLUSTER", "REPLICATE", look(access).node_id(ONE))
+    wait_until("the move", lambda: "" if "node-2-2" in look(access).replicas_of(ONE) else "not yet", 20)
+    wait_until("its copy", lambda: "" if observe(access).of("node-2-2").replication.link_up else "not yet", 20)
+    follow(Remedy.SPREAD, stack.script("status").failed(10), stack.env).ok()
+    stack.wait_healthy(access, 20)
+    assert list(look(access).replicas_of(TWO)) == ["node-2-2"]
 
 
 @pytest.mark.parametrize("was", ["replica", "primary"])
@@ -220,8 +235,9 @@ def test_after_the_loss_of_most_primaries_replicas_take_over_when_they_are_told_
         stack.container(name).kill()
     refused = json.loads(stack.script("repair", "--json").failed(10).output)
     assert refused["did"] == []
-    assert any("--accept-loss" in reason for reason in refused["held_back"])
-    stack.script("repair", "--accept-loss").failed(10).says("takes over slots", "does not answer")
+    follow(Remedy.REPAIR_WITH_LOSS, "\n".join(refused["held_back"]), stack.env).failed(10).says(
+        "takes over slots", "does not answer"
+    )
     after = look(access)
     assert {after.current_primary_for(name) for name in victims} == set(heirs.values())
     assert lost(access, ledger) == []

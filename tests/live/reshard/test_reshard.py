@@ -9,12 +9,14 @@ from typing import Any
 import pytest
 from redis.crc import key_slot
 
+from tests.live.following import follow
 from tests.live.harness import Stack
 from tests.live.ledger import Ledger, Load, fill, lost, wait_until_durable
 from tests.live.movers import SLOW, assert_whole, await_begun, kill_in_the_middle, look, start, stored
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed, ToolkitError
+from topologies.next_steps import Remedy
 from topologies.reshard.lease import KEY
 from topologies.reshard.move_slots import carry_out, resume
 from topologies.reshard.proposal import Proposal, propose
@@ -70,16 +72,29 @@ def test_a_mover_killed_at_any_instant_is_continued_to_a_whole_cluster(access: A
     assert len(stored(access, live)) >= KEYS + len(load.ledger.acknowledged)
 
 
-def test_an_aborted_move_goes_back_and_nothing_new_begins_before_that(access: Access, stack: Stack) -> None:
+def test_an_aborted_move_goes_back(access: Access, stack: Stack) -> None:
     before = look(access).owners
     ledger = fill(access, "aborted", KEYS)
     full = str(access.inventory.node(before[0]).shard)  # shard 3 may be empty by now, and nothing would move
     kill_in_the_middle(access, {full: 0.0})
-    stack.script("reshard").failed().says("redis-topologies reshard resume")
     stack.script("reshard", "abort", "--back").ok().says("none is open")
     live = assert_whole(access)
     assert live.owners == before
     assert lost(access, ledger) == []
+
+
+def test_nothing_new_begins_until_a_killed_move_is_aborted_or_resumed(access: Access, stack: Stack) -> None:
+    ledger = fill(access, "killed", KEYS)
+    owner = look(access).owners[0]
+    emptied = {str(access.inventory.node(owner).shard): 0.0}
+    kill_in_the_middle(access, emptied)
+    follow(Remedy.ABORT_RESHARD, stack.script("reshard").failed(), stack.env).ok()
+    assert assert_whole(access).slots_of(owner)
+    kill_in_the_middle(access, emptied)
+    follow(Remedy.RESUME_RESHARD, stack.script("reshard").failed(), stack.env).ok()
+    assert assert_whole(access).slots_of(owner) == []
+    assert lost(access, ledger) == []
+    stack.script("reshard").ok()
 
 
 @pytest.mark.timed

@@ -9,9 +9,11 @@ from contextlib import contextmanager
 import pytest
 import redis
 
+from tests.live.following import follow
 from tests.live.harness import deployed_stack, engine, run, throw_away_stack
 from tests.live.programs import Program, own_backend, removed_at_the_end
 from topologies.errors import ExitCode
+from topologies.next_steps import Remedy
 
 OLDER = "Pulumi's state is older than stack"
 SPEC = {"topology": "standalone", "users": {"reports": "~* +get +@connection"}}
@@ -61,8 +63,7 @@ def test_a_rotation_applies_no_edit_and_an_older_state_does_not_undo_it(tmp_path
 
         for command in (["up"], ["down"], ["rotate", "--if-due"]):
             stack.script(*command).failed(ExitCode.MISSED).says(OLDER, f"recover --stack {stack.name}")
-        stack.up().failed().says(OLDER)
-        stack.script("recover").ok()
+        follow(Remedy.RECOVER, stack.up().failed().says(OLDER), stack.env).ok()
         assert stack.outputs() == current
         stack.script("up").ok()
 

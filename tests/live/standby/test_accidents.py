@@ -5,11 +5,11 @@ Each test begins and ends with the source taking the writes.
 
 import itertools
 import re
-import shlex
 import time
 
 import pytest
 
+from tests.live.following import follow
 from tests.live.harness import ROOT
 from tests.live.ledger import fill, lost
 from tests.live.two_sites import (
@@ -27,6 +27,7 @@ from tests.waiting import wait_until
 from topologies.converge.hand_back import sole_primary
 from topologies.errors import ExitCode
 from topologies.health.observation import observe
+from topologies.next_steps import Remedy
 from topologies.servers.node_connections import node_client
 
 SHAPES = {
@@ -65,12 +66,6 @@ def lose_disk(stack):
         container.remove(force=True)
     for volume in stack.volumes():
         stack.remove_volume(volume)
-
-
-def follow_advice(sites, result):
-    """Run the first command that `result` advises."""
-    verb, _, name, *options = shlex.split(re.search(r"`redis-topologies ([^`]+)`", result.text)[1])
-    return {stack.name: stack for stack in (sites.source, sites.standby)}[name].script(verb, *options).ok()
 
 
 def assert_guide_shows(sites, result, words):
@@ -166,7 +161,7 @@ def test_a_rebuilt_source_takes_no_writes_while_the_standby_has_the_only_copy(si
     refusal = sites.source.script("up").failed(ExitCode.MISSED)
     assert_guide_shows(sites, refusal, "has no data")
     assert primary_of(sites.source) is None
-    follow_advice(sites, refusal)
+    follow(Remedy.PROMOTE_WITH_LOSS, refusal, sites.source.env).ok()
     sites.source.script("up").ok()
     promote(sites.source)
     assert lost(sites.source.access(), ledger) == []
@@ -191,7 +186,7 @@ def test_both_sites_name_the_same_way_out_of_two_primaries(sites):
     outdated = f"{sites.source.name} is the outdated one"
     assert_guide_shows(sites, sites.standby.script("status").failed(ExitCode.MISSED), "the outdated one")
     sites.source.script("status").failed(ExitCode.MISSED).says(outdated)
-    follow_advice(sites, sites.source.script("promote").failed(ExitCode.MISSED).says(outdated))
+    follow(Remedy.PROMOTE, sites.source.script("promote").failed(ExitCode.MISSED).says(outdated), sites.source.env).ok()
     promote(sites.source)
     assert lost(sites.source.access(), ledger) == []
 

@@ -224,7 +224,8 @@ def test_status_names_the_promotion_that_has_left_both_sites_without_writes(site
     for stack in (sites.source, sites.standby):
         wait_for_status(stack, "neither site takes writes")
         advice = json.loads(stack.script("status", "--json").failed().output)["advice"]
-        assert advice == [{"command": f"redis-topologies promote --stack {sites.standby.name}", "gives_up_data": False}]
+        found = [(step["command"], step["gives_up_data"]) for step in advice]
+        assert found == [(f"redis-topologies promote --stack {sites.standby.name}", False)]
     promote(sites.standby)
     assert lost(sites.standby.access(), ledger) == []
     promote(sites.source)
