@@ -41,6 +41,7 @@ from topologies.migration.fitting_spec import FittingSpec, fitting_spec, unfit
 from topologies.migration.kept_password import password_notes, with_kept_password
 from topologies.migration.module_obstacles import TargetModules
 from topologies.migration.obstacles import foresee_detours, foresee_refusals
+from topologies.migration.release import recorded_source
 from topologies.migration.source import Source, SourceAddress, find_source, system_certificates
 from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
@@ -63,14 +64,8 @@ SECONDS_BETWEEN_LINES = 5.0
 
 app = new_app(help=__doc__)
 
-FromOption = Annotated[
-    str,
-    typer.Option(
-        "--from",
-        metavar="URL",
-        help="A server of the source: redis://USER@HOST:PORT, or rediss:// for TLS; or a stack: stack:NAME.",
-    ),
-]
+FROM_HELP = "A server of the source: redis://USER@HOST:PORT, or rediss:// for TLS; or a stack: stack:NAME."
+FromOption = Annotated[str, typer.Option("--from", metavar="URL", help=FROM_HELP)]
 ToOption = Annotated[Stack, stack_option("--stack", "--to", help_text="The stack that gets the data.")]
 PasswordOption = Annotated[
     Path | None,
@@ -214,8 +209,10 @@ def describe_source(source: Source, facts: SourceFacts) -> str:
 @app.command()
 def run(
     context: typer.Context,
-    source: FromOption,
     stack: ToOption,
+    source: Annotated[
+        str | None, typer.Option("--from", metavar="URL", help=f"{FROM_HELP} Default: that of the migration that has begun.")
+    ] = None,
     password_file: PasswordOption = None,
     authority: AuthorityOption = None,
     replace_data: Annotated[bool, typer.Option("--accept-loss", "--replace", help="Give up what the stack holds now.")] = False,
@@ -226,7 +223,10 @@ def run(
     yes: YesOption = False,
 ) -> None:
     """Copy all data while the source is in use, replicate its changes, and compare. Exits when the stack is in sync."""
-    access, found = current_access(stack), find(context, source, LoginFiles(password_file, authority, certificate, key))
+    files = LoginFiles(password_file, authority, certificate, key)
+    if source is None and files.options:
+        raise UsageError(f"--from is missing; add it, or leave out{files.options} to use the login that was stored")
+    access, found = current_access(stack), recorded_source(stack.name) if source is None else find(context, source, files)
     if replace_data:
         confirm_replacing(stack, yes)
     began = time.monotonic()

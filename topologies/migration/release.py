@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 
-from topologies.errors import CheckFailed, ToolkitError, UsageError
+from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.hosts.docker_client import is_without_engine
 from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
@@ -13,7 +13,7 @@ from topologies.migration.source_flows import remove_checkpoints
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
-from topologies.next_steps import Remedy
+from topologies.next_steps import Blank, Remedy
 from topologies.stack.pulumi import load_access
 
 
@@ -30,6 +30,17 @@ def present_source(source: Source, login: Login) -> Source:
         with suppress(ToolkitError):  # it was made by another project
             return replace(stack_as_source(load_access(source.stack)), login=login)
     return find_again(source.primaries[0], login)
+
+
+def recorded_source(stack: str) -> Source:
+    """The source of the migration that has begun into this stack, as it is now. Raises UsageError if none has."""
+    name_it = Remedy.MIGRATE(stack, "--from", Blank("URL"))
+    if (record := read_record(stack)) is None:
+        raise UsageError(f"--from is missing, and no migration into stack {stack} has begun", name_it)
+    try:
+        return present_source(record.source, record.source.login)
+    except Unreachable as error:
+        raise Unreachable(error, replace(name_it, when="if the source has another address or password now")) from None
 
 
 def open_source(stack: str, record: Record, writes: SourceWrites) -> None:

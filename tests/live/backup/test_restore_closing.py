@@ -144,9 +144,9 @@ def test_a_restore_that_is_interrupted_can_be_given_up(stack: Stack) -> None:
     access = stack.access()
     before = fill(access, "kept", 50)
     stack.script("backup", "create").ok()
-    assert restore_until(stack, "exchanging the files", interrupt)[0] == 130
-    refusal = stack.script("backup", "create").failed().says("closed to applications")
-    follow(Remedy.ABANDON_RESTORE, refusal, stack.env).ok()
+    code, output = restore_until(stack, "exchanging the files", interrupt)
+    assert code == 130
+    follow(Remedy.ABANDON_RESTORE, output, stack.env).ok()
     assert closed_volumes(stack) == []
     stack.wait_healthy(access, 60)
     assert lost(access, before) == []

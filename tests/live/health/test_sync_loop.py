@@ -68,4 +68,6 @@ def test_a_loop_without_a_known_cure_leads_to_the_logs(start):
     with node_client(access, access.inventory.node("node-1")) as primary, primary.pipeline() as together:
         together.client_kill_filter(_type="replica").set("more than the backlog", b"x" * 2_000_000).execute()
     wait_until("the loop", lambda: "" if "full-sync loop" in (line := diagnose(examine_now(access)).line) else line, 60, 1)
-    follow(Remedy.LOGS, stack.script("status").failed(10), stack.env).ok().says("Permission denied")
+    refusal = stack.script("switchover").failed(10).says("no replica that could take over")
+    status = follow(Remedy.STATUS, refusal, stack.env).failed(10).says("full-sync loop")
+    follow(Remedy.LOGS, status, stack.env).ok().says("Permission denied")

@@ -78,9 +78,9 @@ def test_the_nodes_of_a_host_that_never_returns_are_made_anew_and_the_old_ones_s
     status = stack.script("status").ok().says("host c is back")
     assert lost(access, before) == []
 
-    follow(Remedy.DOCKER, status, stack.env).ok()
+    follow(Remedy.DOCKER, status, stack.env, having="rm").ok()
     follow(Remedy.DELETE_VOLUMES, status, stack.env).ok()
-    follow(Remedy.DOCKER, status.text.partition("volume")[2], stack.env).ok().says("left the swarm")
+    follow(Remedy.DOCKER, status, stack.env, having="leave").ok().says("left the swarm")
     follow(Remedy.JOIN_HOSTS, status, stack.env).ok()
     follow(Remedy.RESUME_HOST, status, stack.env).ok()
     access = stack.access()

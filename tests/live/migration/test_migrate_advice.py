@@ -31,6 +31,7 @@ def copy(stack, source):
 
 
 def test_a_copy_is_continued_or_given_up(stack, source):
+    migrate(stack, "run").failed(ExitCode.USAGE).says("--from is missing")
     copy(stack, source).ok()
     source.fill(2 * KEYS)
     follow(Remedy.MIGRATE, stack.script("status").failed(ExitCode.MISSED), stack.env).ok().says(f"{2 * KEYS} keys compared")

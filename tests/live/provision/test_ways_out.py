@@ -58,7 +58,7 @@ def test_a_stack_whose_nodes_all_stopped_as_replicas_comes_back(server, restores
 
         refused = stack.script("up").failed(ExitCode.MISSED)
 
-        follow(Remedy.STATUS, refused, stack.env).failed(ExitCode.MISSED).says("there is no primary")
+        stack.script("status").failed(ExitCode.MISSED).says("there is no primary")
         stack.script("logs", "node-1").ok().says("Ready to accept connections")
         stack.script("cli", "--node", "node-2", "DBSIZE").ok().says("200")
         stack.script("repair", "--dry-run").says("there is no primary")

@@ -307,7 +307,9 @@ def _hidden_in_silence(containers: Containers, observation: Observation) -> str:
         (
             advised(
                 f"{node.name} runs but does not answer, and writes no append-only file",
-                Remedy.DOCKER(None, "kill", node.container, gives_up="its last changes alone"),
+                Remedy.DOCKER(
+                    inventory.engine_address(node.docker_host), "kill", node.container, gives_up="its last changes alone"
+                ),
             )
             for node in silent
             if may_hide_changes(containers, node)
