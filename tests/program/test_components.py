@@ -28,6 +28,11 @@ class Recorder(Mocks):
 
     def __init__(self) -> None:
         self.resources: list[MockResourceArgs] = []
+        self.ignored: dict[tuple[str, str], Sequence[str]] = {}
+
+    def note_options(self, args: pulumi.ResourceTransformationArgs) -> None:
+        """A transformation, because mocks do not see the options of a resource."""
+        self.ignored[args.type_, args.name] = args.opts.ignore_changes or ()
 
     def new_resource(self, args: MockResourceArgs) -> tuple[str | None, dict[str, Any]]:
         self.resources.append(args)
@@ -65,7 +70,8 @@ def register(plan: Plan, standing: tuple[str, ...] = (), **changes: Any) -> tupl
 
     @pulumi.runtime.test  # type: ignore[untyped-decorator]
     def program() -> pulumi.Output[Any]:
-        topology = Topology("shop", TopologyArgs(plan=plan, existing=standing, **changes))
+        options = pulumi.ResourceOptions(transformations=[recorder.note_options])
+        topology = Topology("shop", TopologyArgs(plan=plan, existing=standing, **changes), options)
         outputs = {"inventory": topology.inventory, "credentials": topology.credentials, "connection": topology.connection}
         return pulumi.Output.all(**outputs).apply(resolved.update)
 

@@ -1,12 +1,14 @@
 """A stack made by an earlier release: this release must replace nothing of it that runs or holds data."""
 
 import json
+from functools import reduce
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.program.record import FOLDER, resources
+from tests.program.test_components import plan_of, register
 from topologies.providers import ConvergenceProvider, CredentialsProvider
 from topologies.stack.program_state import COMPONENT_TYPE
 
@@ -39,9 +41,20 @@ def replaced(before: Found, after: Found) -> list[str]:
     return [*gone, *changed]
 
 
+def without_ignored(found: Found, topology: str) -> Found:
+    """Drop the inputs that this release lists in `ignore_changes`. Pulumi keeps their old values."""
+    recorder, _ = register(plan_of(topology))
+    for key in found.keys() & recorder.ignored.keys():
+        for path in recorder.ignored[key]:
+            *parents, name = path.split(".")
+            reduce(lambda inputs, parent: inputs.get(parent, {}), parents, found[key]).pop(name, None)
+    return found
+
+
 @pytest.mark.parametrize("path", RECORDED, ids=lambda path: f"{path.parent.name}-{path.stem}")
 def test_this_release_replaces_nothing_of_a_stack_made_by_an_earlier_one(path: Path) -> None:
-    assert replaced(by_name(json.loads(path.read_text())), by_name(resources(path.stem))) == []
+    before, after = (without_ignored(by_name(found), path.stem) for found in (json.loads(path.read_text()), resources(path.stem)))
+    assert replaced(before, after) == []
 
 
 def test_every_topology_of_an_earlier_release_is_on_record() -> None:
