@@ -47,6 +47,7 @@ from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.servers.connect import ForeignTls, foreign_encryption
@@ -201,9 +202,8 @@ def describe_source(source: Source, facts: SourceFacts) -> str:
     """Summarise a source in one line."""
     keys = sum(facts.keys.values())
     shape = f"{facts.shards} shards" if facts.shards > 1 else facts.topology
-    return (
-        f"{source.primaries[0]}: {facts.engine} {facts.version}, {shape}, {keys:,} keys, {format_bytes(facts.data_bytes)} of data"
-    )
+    size = f"{plural(keys, 'key')}, {format_bytes(facts.data_bytes)} of data"
+    return f"{source.primaries[0]}: {facts.engine} {facts.version}, {shape}, {size}"
 
 
 @app.command()
@@ -239,7 +239,7 @@ def run(
         print_json({**asdict(status), "compared": compared.keys, **left_out, "seconds": round(seconds, 3)})
         return
     make_console().print(
-        f"stack {stack} holds what {found.primaries[0]} holds: {compared.keys:,} keys compared, after {seconds:.1f} s; "
+        f"stack {stack} holds what {found.primaries[0]} holds: {plural(compared.keys, 'key')} compared, after {seconds:.1f} s; "
         f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
         f"when your applications can reach the stack: `redis-topologies migrate cut-over --stack {stack}`"
     )
@@ -386,13 +386,13 @@ def progress_output() -> Iterator[tuple[Report, Watch]]:
 def describe(status: Status, seconds: float) -> str:
     """Format the progress of a migration as one line."""
     if status.expected or status.received:
-        expected = f" of {status.expected / 1e6:,.0f}" if status.expected else ""
-        return f"{status.phase}: {status.received / 1e6:,.0f}{expected} MB"
-    parts = [f"{status.phase}: {status.keys:,} of {status.total:,} keys, {status.size / 1e6:,.0f} MB, {status.changes:,} changes"]
+        expected = f" of {format_bytes(status.expected)}" if status.expected else ""
+        return f"{status.phase}: {format_bytes(status.received)}{expected}"
+    parts = [f"{status.phase}: {status.keys:,} of {status.total:,} keys, {format_bytes(status.size)}, {status.changes:,} changes"]
     if 0 < status.keys < status.total:
         parts.append(f"about {seconds / status.keys * (status.total - status.keys):,.0f} s left")
     if status.lag > 1e6:
-        parts.append(f"{status.lag / 1e6:,.0f} MB of changes behind")
+        parts.append(f"{format_bytes(status.lag)} of changes behind")
     if status.stale:
         parts.append(f"{status.stale:,} keys to copy again")
     return ", ".join(parts)

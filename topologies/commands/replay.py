@@ -17,6 +17,7 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.backup.restore.digest_check import not_compared
+from topologies.byte_sizes import format_bytes
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.data.copy.copy_snapshots import CopyResult
@@ -104,7 +105,7 @@ def telling() -> Iterator[tuple[Report, CopyProgress]]:
         def watch(more_keys: int, more_bytes: int) -> None:
             nonlocal keys, size, last
             keys, size = keys + more_keys, size + more_bytes
-            copied = f"{plural(keys, 'key')}, {size / 1e6:,.0f} MB"
+            copied = f"{plural(keys, 'key')}, {format_bytes(size)}"
             bar.update(task, description=copied)
             if keys and not console.is_terminal and time.monotonic() - last > SECONDS_BETWEEN_LINES:
                 last = time.monotonic()
@@ -136,7 +137,7 @@ def show(done: CopyResult, stack: str) -> None:
     rate = f", {done.keys / seconds:,.0f} keys/s" if seconds > 0 else ""
     expired = f"; {plural(done.expired, 'key')} had expired and {'was' if done.expired == 1 else 'were'} not copied"
     console.print(
-        f"stack {stack} holds {plural(done.keys, 'key')}, {done.bytes / 1e6:,.0f} MB: loaded after {done.loaded_seconds:.1f} s, "
+        f"stack {stack} holds {plural(done.keys, 'key')}, {format_bytes(done.bytes)}: loaded after {done.loaded_seconds:.1f} s, "
         f"copied after {done.streamed_seconds:.1f} s{rate}, replicas in sync after {done.redundant_seconds:.1f} s; after "
         f"{done.verified_seconds:.1f} s the digest of {done.comparison.compared:,} keys was found the same"
         f"{not_compared(done.comparison.left_out, done.comparison.left_out_fields)}{expired if done.expired else ''}",

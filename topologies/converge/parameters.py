@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
+from topologies.byte_sizes import format_bytes
 from topologies.converge.append_only_file import APPEND_ONLY, switch_append_only
 from topologies.converge.restart import restart_in_place
 from topologies.errors import CheckFailed, ToolkitError
@@ -190,7 +191,7 @@ def memory_problem(observation: Observation, inventory: Inventory) -> str | None
     """
     declared = int(inventory.parameters.get("data", {}).get("maxmemory", "0"))
     over = [
-        f"{node.name} uses {node.info.used_memory_bytes // 1024**2} MB"
+        f"{node.name} uses {format_bytes(node.info.used_memory_bytes)}"
         for node in observation.nodes
         if node.info and declared not in (0, node.info.maxmemory_bytes)
         if declared * (TOLERANCE if node.closed_for else 1) < node.info.used_memory_bytes
@@ -200,6 +201,6 @@ def memory_problem(observation: Observation, inventory: Inventory) -> str | None
     policy = inventory.parameters["data"].get("maxmemory-policy")
     effect = "refuse every write" if policy == "noeviction" else f"evict keys at once ({policy})"
     return (
-        f"memory.maxmemory is {declared // 1024**2} MB, but {', '.join(over)}: it would {effect}, so no parameter was set on any "
+        f"memory.maxmemory is {format_bytes(declared)}, but {', '.join(over)}: it would {effect}, so no parameter was set on any "
         "node; set memory.maxmemory higher, or make room first"
     )

@@ -248,7 +248,7 @@ def _progress(report: Report) -> Callable[[Progress], None]:
         if time.monotonic() - last[0] >= PROGRESS_SECONDS:
             last[0] = time.monotonic()
             report(
-                f"{progress.slots:,} of {progress.total_slots:,} slots moved, {progress.keys:,} keys, "
+                f"{progress.slots:,} of {progress.total_slots:,} slots moved, {plural(progress.keys, 'key')}, "
                 f"{format_bytes(progress.bytes)}"
             )
 

@@ -7,6 +7,7 @@ from redis.crc import key_slot
 
 from topologies.errors import Undetermined
 from topologies.health.slots import ClusterSlots
+from topologies.plural import plural
 from topologies.reshard.keys_in_flight import recover_from_files, replication_id_of
 from topologies.reshard.lease import KEY
 from topologies.reshard.slot_contents import slot_sizes
@@ -29,9 +30,9 @@ class Count:
         """Raise Undetermined when keys are missing and a target has failed. Otherwise they have expired or were deleted."""
         if self.found.keys < self.keys_before and self.failed_targets:
             raise Undetermined(
-                f"all slots are in place, but they hold {self.found.keys:,} keys where they held {self.keys_before:,}, and "
-                f"{', '.join(self.failed_targets)} failed or was replaced while it received them. Unless those keys expired or "
-                "were deleted meanwhile, only its files have them",
+                f"all slots are in place, but they hold {plural(self.found.keys, 'key')} where they held {self.keys_before:,}, "
+                f"and {', '.join(self.failed_targets)} failed or was replaced while it received them. Unless those keys expired "
+                "or were deleted meanwhile, only its files have them",
                 *recover_from_files(stack),
             )
 

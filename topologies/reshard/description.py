@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from topologies.byte_sizes import format_bytes
+from topologies.plural import plural
 from topologies.reshard import large_keys
 from topologies.reshard.cost import arriving_bytes
 from topologies.reshard.move_slots import MoveResult
@@ -19,7 +20,7 @@ METHODS = {
 def headline(proposal: Proposal) -> str:
     """What moves in all, how, and for about how long."""
     return (
-        f"{proposal.goal}: {proposal.slots:,} slots with {proposal.total.keys:,} keys, about "
+        f"{proposal.goal}: {plural(proposal.slots, 'slot')} with {plural(proposal.total.keys, 'key')}, about "
         f"{format_bytes(proposal.total.bytes)}, move {METHODS[proposal.method]}; about {max(1, round(proposal.seconds))} s"
     )
 
@@ -28,7 +29,7 @@ def outcome(result: MoveResult) -> str:
     """What a move has done, by the keys that were counted at its targets."""
     changed = f" ({result.keys_before:,} before the move)" if result.keys_before != result.keys else ""
     return (
-        f"moved {result.slots:,} slots with {result.keys:,} keys, counted at their targets{changed}, "
+        f"moved {plural(result.slots, 'slot')} with {plural(result.keys, 'key')}, counted at their targets{changed}, "
         f"about {format_bytes(result.bytes)}, in {result.seconds:.1f} s"
     )
 
@@ -37,7 +38,8 @@ def move_lines(proposal: Proposal) -> Iterator[str]:
     """How much moves from where to where."""
     for move in proposal.moves:
         size = total([move], proposal.sizes)
-        yield f"{move.source} -> {move.target}: {len(move.slots):,} slots, {size.keys:,} keys, about {format_bytes(size.bytes)}"
+        counts = f"{plural(len(move.slots), 'slot')}, {plural(size.keys, 'key')}"
+        yield f"{move.source} -> {move.target}: {counts}, about {format_bytes(size.bytes)}"
 
 
 def consequences(proposal: Proposal) -> Iterator[str]:

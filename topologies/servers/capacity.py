@@ -3,7 +3,7 @@
 import math
 from dataclasses import dataclass
 
-from topologies.byte_sizes import MIB
+from topologies.byte_sizes import MIB, format_bytes
 from topologies.next_steps import Advice, Remedy
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import info_fields, module_names, pairs, text
@@ -31,8 +31,8 @@ class Capacity:
         """Why data that takes so much memory does not fit; None when it does."""
         if not self.maxmemory_bytes or data_bytes + self.backlog_bytes <= self.maxmemory_bytes * TOLERANCE:
             return None
-        backlog = f" beside a replication backlog of {self.backlog_bytes / 1e6:,.0f} MB" if self.backlog_bytes else ""
-        data, limit = f"{data_bytes / 1e6:,.0f} MB of data", f"{self.maxmemory_bytes / 1e6:,.0f} MB"
+        backlog = f" beside a replication backlog of {format_bytes(self.backlog_bytes)}" if self.backlog_bytes else ""
+        data, limit = f"{format_bytes(data_bytes)} of data", f"{format_bytes(self.maxmemory_bytes)}"
         return f"would hold about {data}{backlog}, and has a maxmemory of {limit}"
 
 

@@ -94,7 +94,7 @@ def test_a_restore_starts_a_stopped_replica(stack: Stack, moment: tuple[int, Any
 
 def test_a_node_that_stops_before_the_closing_leaves_the_stack_open(stack: Stack, moment: tuple[int, Any]) -> None:
     later = fill(stack.access(), "more", 50)
-    code, text = restore_until(stack, "loading 1 snapshots", lambda _: stack.container("node-2").stop(), "--at", str(moment[0]))
+    code, text = restore_until(stack, "loading 1 snapshot", lambda _: stack.container("node-2").stop(), "--at", str(moment[0]))
     assert (code, "node-2" in text) == (10, True)
     assert lost(stack.access(), later) == []
     restart(stack)

@@ -83,8 +83,8 @@ def test_less_memory_than_a_node_holds_is_refused_in_preview_before_its_containe
     client.set("large", "x" * 24_000_000)
     stack.configure(**{"memory.maxmemory": "20mb"})
     try:
-        stack.preview().failed().says("memory.maxmemory is 20 MB, but node-", "it would refuse every write", "not changed")
-        stack.up().failed().says("memory.maxmemory is 20 MB, but node-")
+        stack.preview().failed().says("memory.maxmemory is 20.0 MiB, but node-", "it would refuse every write", "not changed")
+        stack.up().failed().says("memory.maxmemory is 20.0 MiB, but node-")
         assert {str(c.name): c.attrs["HostConfig"]["Memory"] for c in stack.containers()} == before
         client.delete("large")
         stack.preview().ok()

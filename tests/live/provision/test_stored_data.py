@@ -47,7 +47,7 @@ def test_a_lower_limit_is_refused_only_when_the_data_exceeds_it(name, version, t
         client.containers.run(small.image, ["-c", WRITE, append_only], volumes=[f"{node.volume}:/data"], **options)
         state = EngineState("", volumes=(FoundVolume(node.volume, {}, {"engine": name}),), images={small.image: small.image})
         (problem,) = problems(client, state, small, [node], None)
-        assert f"memory.maxmemory is 16 MB, but the stored data of {node.name} takes" in problem
+        assert f"memory.maxmemory is 16.0 MiB, but the stored data of {node.name} takes" in problem
         assert list(problems(client, state, enough, [node], None)) == []
     finally:
         volume.remove()

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.full
 KEYS = 40_000
 FILL = f"for i = 1, {KEYS} do redis.call('SET', 'k' .. i, string.rep('x', 1000)) end"
 SPEC = {"topology": "standalone", "memory": {"maxmemory": "128mb", "eviction": "allkeys-lru"}, "replication": {"backlog": "1mb"}}
-REFUSAL = "memory.maxmemory is 24 MB, but the stored data of node-1 takes"
+REFUSAL = "memory.maxmemory is 24.0 MiB, but the stored data of node-1 takes"
 
 
 @pytest.fixture(scope="module")

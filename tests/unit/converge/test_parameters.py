@@ -232,7 +232,7 @@ def test_a_maxmemory_below_what_is_used_is_refused(eviction: str, effect: str) -
 
     assert problem("64mb") is None
     told = problem("900kb")
-    assert told is not None and "node-1 uses 0 MB" in told
+    assert told is not None and "900.0 KiB, but node-1 uses 976.6 KiB" in told
     assert effect.replace("\\", "") in told
 
 

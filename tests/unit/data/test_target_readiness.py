@@ -7,7 +7,7 @@ NEEDED = {"node-1": 60e6, "node-2": 60e6}
 
 def test_nodes_on_one_disk_share_its_room():
     disk = Disk("a", "1", 100_000_000)
-    expected = "the disk of node-1, node-2 has 100 MB free, and the data needs about 120 MB"
+    expected = "the disk of node-1, node-2 has 95.4 MiB free, and the data needs about 114.4 MiB"
     assert disk_problem(NEEDED, {"node-1": disk, "node-2": disk}) == expected
 
 

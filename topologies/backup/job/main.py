@@ -51,6 +51,7 @@ from topologies.byte_sizes import format_bytes
 from topologies.data.append_only_rewrite import rewrite_in_place
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
+from topologies.plural import plural
 from topologies.stack.inventory import Access
 
 EXTRACT_WIDTH = 4
@@ -126,7 +127,7 @@ def _remove_interrupted(job: JobContext, snapshots: Sequence[str]) -> None:
     if snapshots:
         remove_abandoned_locks(job)
         job.repository.forget(snapshots)
-        job.report(f"removed {len(snapshots)} snapshots of interrupted runs")
+        job.report(f"removed {plural(len(snapshots), 'snapshot')} of interrupted runs")
 
 
 def do_list(job: JobContext, _request: protocol.ListBackups) -> list[BackupSummary]:

@@ -14,6 +14,7 @@ from typing import Any
 from topologies.backup.point_in_time.segments import ArchiveIndex, Piece, Segment, segments_with
 from topologies.backup.repository.restic import PIPE_BYTES, NoRepository, Repository, RepositoryEntry
 from topologies.errors import CheckFailed, ToolkitError
+from topologies.plural import plural
 from topologies.progress import Report
 
 SEGMENT_FILE, BASE_FILE = "segment", "base"
@@ -121,7 +122,7 @@ class ArchiveRepository:
         """As `fetch`, from the present segments; repeated when the agent merged and removed one during the reading."""
         for tries_left in reversed(range(FETCH_TRIES)):
             segments = segments_with(wanted, self.load(), self.segments)
-            report(f"reading {len(segments)} segments and the bases out of the repository")
+            report(f"reading {plural(len(segments), 'segment')} and the bases out of the repository")
             try:
                 self.fetch(segments, wanted, bases, folder)
             except ToolkitError:

@@ -1,4 +1,7 @@
-"""Asks a REST server what restic has no command for (https://restic.readthedocs.io/en/stable/REST_backend.html)."""
+"""Sends a REST server the requests for which restic has no command.
+
+The protocol is at https://restic.readthedocs.io/en/stable/REST_backend.html
+"""
 
 import base64
 import ssl
@@ -14,7 +17,7 @@ from topologies.next_steps import Blank, Remedy
 from topologies.spec.fields.backup import ARCHIVE_FOLDER, REST, beside
 
 MOST_FOLDERS = 2
-"""rest-server answers 404 for a repository that lies deeper."""
+"""rest-server answers 404 for a repository whose path has more folders."""
 
 
 def rest_request(repository: Repository, method: str, path: str) -> None:
@@ -29,10 +32,10 @@ def rest_request(repository: Repository, method: str, path: str) -> None:
 
 
 def find_archive(location: str, open_repository: Callable[[str], Repository]) -> Repository:
-    """The archive of the backups at `location`: a folder in theirs, or NAME-point-in-time where the server has none that deep.
+    """Return the repository of the point-in-time archive for the backups at `location`. Raises Unreachable.
 
-    Servers behind a proxy and other implementations may, so the server is asked, and an archive that exists always counts.
-    Raises Unreachable.
+    The archive is a folder inside the backups' repository. If the server refuses a path that deep, it is the sibling
+    NAME-point-in-time. The allowed depth differs between servers, so this asks the server, and prefers an archive that exists.
     """
     inside = open_repository(beside(location))
     if not location.startswith(REST) or len(urlsplit(location.removeprefix(REST)).path.strip("/").split("/")) < MOST_FOLDERS:

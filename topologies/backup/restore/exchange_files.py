@@ -118,8 +118,8 @@ def _require_room(wanted: Sequence[WantedFile], targets: Path) -> None:
         free, needed = disk.f_bavail * disk.f_frsize, sum(one.bytes for one in files) * DISK_RESERVE
         if free < needed:
             raise Unreachable(
-                f"{', '.join(one.node for one in files)}: {needed / 1e6:.0f} MB of room are needed for the files of the backup, "
-                f"beside the old ones, and {free / 1e6:.0f} MB are free; nothing was replaced"
+                f"{', '.join(one.node for one in files)}: {format_bytes(needed)} of room are needed for the files of the backup, "
+                f"beside the old ones, and {format_bytes(free)} are free; nothing was replaced"
             )
 
 

@@ -40,6 +40,7 @@ from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError
 from topologies.health.observation import observe
 from topologies.modules.known import loaded_modules, unchecked
 from topologies.modules.search import Definitions, index_names
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.servers.capacity import Capacity, more_memory, read_capacity
 from topologies.servers.node_connections import Fleet
@@ -116,7 +117,7 @@ def copy_into_stack(
     began = time.monotonic()
     shards = find_targets(access)
     with ExitStack() as stack:
-        say(f"loading {len(snapshots)} snapshots into scratch servers")
+        say(f"loading {plural(len(snapshots), 'snapshot')} into scratch servers")
         loaded = _load(stack, access, snapshots, say)
         _require_distinct_keys(snapshots, [one.scratch for one in loaded])
         require_room(access, shards, [one.scratch for one in loaded])
@@ -278,7 +279,7 @@ def require_empty(access: Access, shards: TargetShards) -> None:
     keys = sum(int(value.partition("keys=")[2].partition(",")[0]) for value in counts)
     libraries = sum(int(info.get("number_of_libraries", "0")) for info in infos)
     if keys or libraries:
-        held = f"{keys:,} keys" + (f" and functions ({libraries} libraries)" if libraries else "")
+        held = f"{plural(keys, 'key')}" + (f" and functions ({libraries} libraries)" if libraries else "")
         raise HoldsData(f"stack {access.inventory.stack} holds {held}. Nothing was changed; --accept-loss gives them up")
 
 

@@ -14,6 +14,7 @@ from typing import Any
 
 from redis.crc import key_slot
 
+from topologies.byte_sizes import format_bytes
 from topologies.data.copy.key_values import LARGE_BYTES, NO_EXPIRY, READ_VALUES, STRING, KeyValues
 from topologies.data.copy.large_keys import copy_in_parts
 from topologies.data.copy.snapshot_requirements import used_databases
@@ -84,7 +85,7 @@ class Merge:
             limit, used = int(memory["maxmemory"]), int(memory["used_memory"]) - int(memory["mem_not_counted_for_evict"])
             if limit and used + size > limit:
                 raise CheckFailed(
-                    f"{name} has room for {max(0, limit - used) / 1e6:,.1f} MB, and its missing keys take {size / 1e6:,.1f} MB",
+                    f"{name} has room for {format_bytes(max(0, limit - used))}, and its missing keys take {format_bytes(size)}",
                     more_memory(stack, used + size),
                 )
 

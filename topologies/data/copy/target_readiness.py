@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
+from topologies.byte_sizes import format_bytes
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observation import observe
@@ -78,5 +79,5 @@ def disk_problem(needed: Mapping[str, float], disks: Mapping[str, Disk]) -> str 
     for names in sharing.values():
         size, free = sum(needed[name] for name in names), disks[names[0]].free_bytes
         if size > free:
-            return f"the disk of {', '.join(names)} has {free / 1e6:,.0f} MB free, and the data needs about {size / 1e6:,.0f} MB"
+            return f"the disk of {', '.join(names)} has {format_bytes(free)} free, and the data needs about {format_bytes(size)}"
     return None

@@ -6,11 +6,13 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from topologies.backup.restore.digest_check import not_compared
+from topologies.byte_sizes import format_bytes
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.process import ensure_all_running
 from topologies.drills.faults.repository_damage import RepositoryDamage
+from topologies.plural import plural
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.stack.stack import Stack, origin_of
 
@@ -57,7 +59,7 @@ class LoseData(RemoveNode):
         self._backup = str(backup["id"])
         seconds, size = backup["ended"] - backup["began"], sum(shard["bytes"] for shard in backup["shards"])
         return (
-            f"backup {self._backup} of {len(backup['shards'])} shards, {size / 1e6:.1f} MB in {seconds:.1f} s, "
+            f"backup {self._backup} of {plural(len(backup['shards']), 'shard')}, {format_bytes(size)} in {seconds:.1f} s, "
             f"skew {backup['skew_seconds']:.2f} s, digest of {backup['digest']['keys']:,} keys noted"
         )
 

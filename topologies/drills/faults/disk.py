@@ -8,6 +8,7 @@ from typing import Any, ClassVar
 import redis
 from docker.errors import DockerException
 
+from topologies.byte_sizes import format_bytes
 from topologies.drills.faults import disk_agent
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
@@ -90,7 +91,7 @@ class FillDisk(Fault):
         self._started = {node.name: self.containers.state(node)["StartedAt"] for node in self.targets}
         taken = self.containers.each(self.targets, lambda node: run_on_disk(self.containers, node, "fill"))
         return "; ".join(
-            f"the last {size >> 20} MiB of {name}'s disk taken" for name, size in zip(self.names, taken, strict=True)
+            f"the last {format_bytes(size)} of {name}'s disk taken" for name, size in zip(self.names, taken, strict=True)
         )
 
     def evidence(self) -> str:

@@ -9,6 +9,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
+from topologies.plural import plural
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
@@ -53,7 +54,7 @@ class RollingRestart(_Restart):
         began, waiting = time.monotonic(), dict.fromkeys(self.names, ("the drill",))
         with Fleet(self._access) as fleet:
             restart_in_place(self._access, fleet, waiting, self._report, self._restart)
-        return f"{len(self.targets)} nodes restarted one after the other in {time.monotonic() - began:.1f} s"
+        return f"{plural(len(self.targets), 'node')} restarted one after the other in {time.monotonic() - began:.1f} s"
 
 
 class DockerRestart(_Restart):

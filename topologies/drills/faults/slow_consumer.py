@@ -7,6 +7,7 @@ from typing import Any, ClassVar
 
 import redis
 
+from topologies.byte_sizes import format_bytes
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.process import ensure_all_running
@@ -56,7 +57,7 @@ class SlowConsumer(Fault):
         limits = [int(self.containers.of(node).attrs["HostConfig"]["Memory"]) for node in self.targets]
         self._requested = 2 * max(limits) or UNLIMITED_BYTES
         clients = self._process.ask("request", within=EFFECT_SECONDS, bytes=self._requested)["clients"]
-        return f"{clients} clients requested {self._requested >> 20} MiB from {', '.join(self.names)} and read nothing"
+        return f"{clients} clients requested {format_bytes(self._requested)} from {', '.join(self.names)} and read nothing"
 
     def evidence(self) -> str:
         return self.for_each_target("an effect of the slow clients", self._effect, EFFECT_SECONDS)
@@ -76,7 +77,7 @@ class SlowConsumer(Fault):
         if not slow:
             return f"{node.name} disconnected all slow clients"
         buffered = sum(int(one["omem"]) for one in slow)
-        return f"{node.name} buffers {buffered >> 20} MiB for {len(slow)} clients" if buffered > self._requested / 2 else None
+        return f"{node.name} buffers {format_bytes(buffered)} for {len(slow)} clients" if buffered > self._requested / 2 else None
 
     def _has_ended(self, node: NodeEntry) -> bool:
         state = self.containers.state(node)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import docker
 from requests.exceptions import RequestException
 
-from topologies.byte_sizes import MIB
+from topologies.byte_sizes import MIB, format_bytes
 from topologies.hosts.container import Mount, temporary_container
 from topologies.hosts.engine_state import EngineState, FoundVolume
 from topologies.hosts.node_containers import relevant_lines
@@ -105,7 +105,7 @@ def _memory_problem(client: docker.DockerClient, plan: Plan, node: PlannedNode, 
     limit, policy = plan.spec.memory.maxmemory, plan.spec.memory.eviction
     if last.keeps_nothing or (former is not None and former <= limit):
         return None
-    declared = f"memory.maxmemory is {limit // MIB} MB"
+    declared = f"memory.maxmemory is {format_bytes(limit)}"
     remedy = "set memory.maxmemory higher, or bring the stack up with the former value and make room first"
     loaded = _load(client, plan, node, last)
     if isinstance(loaded, str):
@@ -113,7 +113,7 @@ def _memory_problem(client: docker.DockerClient, plan: Plan, node: PlannedNode, 
     if loaded <= limit * (1 if former else TOLERANCE):
         return None
     effect = "refuse every write" if policy == "noeviction" else f"evict keys at once ({policy})"
-    size = f"{'more than ' if loaded == node.memory_limit_bytes else ''}{loaded // MIB} MB"
+    size = f"{'more than ' if loaded == node.memory_limit_bytes else ''}{format_bytes(loaded)}"
     return f"{declared}, but the stored data of {node.name} takes {size}: it would {effect}; {remedy}"
 
 
