@@ -29,6 +29,7 @@ validation:
   links: {not_found: warn, anchors: warn, unrecognized_links: warn}
 nav:
   - Start: index.md
+  - All tasks and pages: manual.md
   - Tutorial: tutorial.md
   - From nothing to production: production.md
   - Design a stack:

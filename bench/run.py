@@ -26,6 +26,7 @@ from bench import (
     encryption,
     endpoint,
     failover,
+    idle,
     migrating,
     printed_url,
     provisioning,
@@ -45,6 +46,7 @@ from topologies.errors import ExitCode, UsageError
 COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "provision": provisioning.compare_provisioning,
     "status": status.compare,
+    "idle": idle.compare,
     "ssh": ssh.compare,
     "form": provisioning.compare_forming,
     "rolling": rolling_change.compare,
