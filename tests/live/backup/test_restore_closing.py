@@ -146,6 +146,7 @@ def test_a_restore_that_is_interrupted_can_be_given_up(stack: Stack) -> None:
     stack.script("backup", "create").ok()
     code, output = restore_until(stack, "exchanging the files", interrupt)
     assert code == 130
+    stack.container("node-1").stop()  # the signal comes before or after the restore has killed it
     follow(Remedy.ABANDON_RESTORE, output, stack.env).ok()
     assert closed_volumes(stack) == []
     stack.wait_healthy(access, 60)

@@ -64,10 +64,11 @@ def test_the_loop_is_named_and_the_named_setting_ends_it(tmp_path, pytestconfig)
 def test_a_loop_without_a_known_cure_leads_to_the_logs(start):
     stack = start(SPEC)
     access = stack.access()
-    assert stack.container("node-2").exec_run(["chmod", "a-w", "/data"]).exit_code == 0
+    # In a read-only folder the server would sleep between its attempts, and so count as silent most of the time.
+    assert stack.container("node-2").exec_run(["sh", "-c", "rm -f /data/dump.rdb && mkdir -p /data/dump.rdb/full"]).exit_code == 0
     with node_client(access, access.inventory.node("node-1")) as primary, primary.pipeline() as together:
         together.client_kill_filter(_type="replica").set("more than the backlog", b"x" * 2_000_000).execute()
     wait_until("the loop", lambda: "" if "full-sync loop" in (line := diagnose(examine_now(access)).line) else line, 60, 1)
     refusal = stack.script("switchover").failed(10).says("no replica that could take over")
     status = follow(Remedy.STATUS, refusal, stack.env).failed(10).says("full-sync loop")
-    follow(Remedy.LOGS, status, stack.env).ok().says("Permission denied")
+    follow(Remedy.LOGS, status, stack.env).ok().says("Is a directory")

@@ -50,7 +50,7 @@ def test_a_drill_that_would_delete_data_runs_once_that_is_allowed(stack, tmp_pat
     fill(stack.access(), "only-in-memory", 10)
     refusal = run_drill(stack, "crash-restart", tmp_path).failed(ExitCode.MISSED).says("would delete the data")
     follow(Remedy.ALLOW_LOSS, refusal, stack.env).ok()
-    assert journal_of(run_drill(stack, "crash-restart", tmp_path, "--no-up", "--rate", "50"), tmp_path).problems == []
+    assert journal_of(run_drill(stack, "crash-restart", tmp_path, "--no-up", "--rate", "50"), tmp_path).problems == ()
 
 
 def test_a_rotation_that_was_killed_is_finished_before_a_drill(stack, tmp_path):

@@ -5,6 +5,7 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_copy import restore_by_copy
 from topologies.backup.restore.by_files import FileRestoreResult, Proof, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
+from topologies.backup.restore.prepare_nodes import start_stopped_nodes
 from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.data.copy.copy_snapshots import CopyResult
@@ -36,7 +37,9 @@ def restore(
 def abandon(access: Access) -> list[str]:
     """Open nodes that an unfinished restore has closed, with the data that they hold now; returns their names."""
     with locks_of(access).hold(RESTORE):
-        containers, observation = Containers(access.inventory), observe(access)
+        containers = Containers(access.inventory)
+        start_stopped_nodes(access, containers)  # only a running node shows that it is closed
+        observation = observe(access)
         closed = [access.inventory.node(node.name) for node in observation.closed_nodes]
         open_nodes(access, containers, closed)
         # An earlier release could leave nodes that were open, but closed from their next start.

@@ -61,6 +61,25 @@ def start_nodes(
             )
 
 
+def start_stopped_nodes(access: Access, containers: Containers) -> None:
+    """Start the nodes that an exchange of files may have left stopped. Raises Unreachable if one of them does not answer.
+
+    Files are exchanged only on a single Docker host. Nodes without a container are left to `up`.
+    """
+    inventory = access.inventory
+    if inventory.is_on_hosts:
+        return
+    stopped = [node for node in inventory.nodes if (found := containers.inspect(node)) and not found["State"]["Running"]]
+    containers.start(stopped)
+    wait_until(
+        "the nodes that were stopped",
+        partial(_first_silent, access, stopped),
+        ANSWER_SECONDS,
+        error=Unreachable,
+        remedy=Remedy.STATUS(inventory.stack),
+    )
+
+
 def _first_silent(access: Access, nodes: Collection[NodeEntry]) -> str | None:
     observation = observe(access)
     return next((problem for node in nodes if (problem := observation.of(node.name).problem)), None)
