@@ -12,6 +12,7 @@ from tests.explore import disks
 from tests.live.following import follow
 from tests.live.harness import Stack, deployed_stack, throw_away_stack
 from tests.live.ledger import wait_until_durable
+from tests.live.migrating import migrate
 from tests.live.outages import SETTLE_SECONDS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
@@ -185,5 +186,5 @@ def test_a_refused_downgrade_names_a_way_that_works(tmp_path, pytestconfig):
             target.prepare()
             target.up().ok()
             follow(Remedy.MIGRATE, refusal, stack.env).ok()
-            target.script("migrate", "cut-over").ok()
+            migrate(target, "cut-over").ok()
             assert set(Outages(target).ask("node-1", "KEYS", "*")) == written
