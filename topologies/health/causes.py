@@ -40,6 +40,7 @@ OF_SERVERS = OWN | OF_REPLICATION | {
     "not_formed", "leaderless", "unserved", "not_serving", "no_slots", "endpoint", "published_url",
 }  # fmt: skip
 """Kinds of problems that follow from a node which does not work. Without such a cause, `up` ends them."""
+REPLICATION_USER = "user replication"
 
 
 @dataclass(frozen=True)
@@ -198,8 +199,14 @@ def _functions(facts: Facts, problems: Sequence[Problem]) -> Found:
         yield problem, [choose if getattr(problem, "is_ambiguous", False) else Remedy.UP(facts.stack)]
 
 
+def _replication_login(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    for drift in (drift for drift in facts.server_drift if drift.what == REPLICATION_USER):
+        yield PlainProblem("server_drift", (drift.node,), str(drift)), drift.advice(facts.stack)
+
+
 def _drift(facts: Facts, _problems: Sequence[Problem]) -> Found:
-    for kind, found in (("server_drift", facts.server_drift), ("container_drift", facts.container_drift)):
+    of_servers = [drift for drift in facts.server_drift if drift.what != REPLICATION_USER]
+    for kind, found in (("server_drift", of_servers), ("container_drift", facts.container_drift)):
         yield from ((PlainProblem(kind, (drift.node,), str(drift)), drift.advice(facts.stack)) for drift in found)
 
 
@@ -245,6 +252,7 @@ PRECEDENCE = (
     Rule(_broken_slots, OF_SERVERS),
     Rule(_sync_loops, OF_REPLICATION),
     Rule(_each(Remedy.UP, "lagging", first="check the network between these nodes"), OF_REPLICATION | {"not_serving"}),
+    Rule(_replication_login, OF_REPLICATION),
     Rule(_moved_replicas, frozenset({"writes_refused"})),
     Rule(_each(Remedy.UP, "persistence"), frozenset({"writes_refused"})),
     Rule(_out_of_shape, OF_SERVERS | {"too_few_replicas"}),

@@ -158,3 +158,12 @@ def test_a_standalone_node_that_follows_somebody_is_never_advised_a_takeover():
 def test_one_replica_is_counted_in_the_singular():
     inventory = inventory_of("replication", replicas=1)
     assert judged(inventory, replicated(inventory)).line == "ok: node-1 is primary with 1 replica in sync"
+
+
+def test_a_changed_login_of_the_replicas_is_the_cause_of_their_broken_links():
+    address, login = REPLICATION.node("node-1").address, Drift("node-1", "user replication", "as declared", "cannot log in")
+    states = replicated(REPLICATION) | {"node-2": replica("node-2", address, 9, 90, up=False)}
+    found = judged(REPLICATION, states, server_drift=(login,), refusals={"node-1": "NOREPLICAS"})
+    (cause,) = found.causes
+    assert ([one.text for one in cause.problems], cause.advice) == (["node-1: user replication cannot log in"], (UP,))
+    assert {one.kind for one in cause.symptoms} == {"link", "writes_refused"}
