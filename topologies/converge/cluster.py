@@ -390,7 +390,7 @@ def _introduce(members: _Members) -> Iterator[Action]:
     newcomers = [name for name in commands if not members.views[name].others]
     text = None
     if newcomers:
-        text = "all nodes meet" if len(newcomers) == len(members.entries) else f"{', '.join(newcomers)} meet the cluster"
+        text = "all nodes meet" if len(newcomers) == len(members.entries) else f"the cluster meets {', '.join(newcomers)}"
     elif moved:
         text = f"{', '.join(moved)} announce their new address"
     for name, meets in commands.items():
