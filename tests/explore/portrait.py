@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
 from tests.explore.application import ask_each
@@ -14,8 +15,10 @@ OF_THE_MOMENT = re.compile(r"replicaof|slaveof|(master|primary)auth|requirepass"
 """Parameters that follow from the current roles and passwords."""
 OF_SENTINELS = ("num-slaves", "num-other-sentinels", "quorum", "down-after-milliseconds", "failover-timeout", "flags")
 OF_CONTAINERS = ("RestartPolicy", "Memory", "Ulimits", "PidsLimit")
-RECORDS = re.compile(r"kept|unused|damaged.*|histories|pinned|crashed|verdict|last-.*|position|heartbeat|dump\.rdb")
+RECORDS = re.compile(r"kept|unused|damaged.*|histories|pinned.*|crashed|verdict|last-.*|position|heartbeat|dump\.rdb")
 """Files that tell of the past on purpose."""
+OPENED = "fenced.acl"
+"""A server that starts during a restore keeps this `aclfile` until its next start. The end of the restore makes it a link."""
 
 
 def portrait_of(site: Site) -> Portrait:
@@ -27,6 +30,8 @@ def _traits(site: Site) -> Iterator[tuple[str, Any]]:
     data, sentinels = [node.name for node in inventory.data_nodes], [node.name for node in inventory.sentinels]
     for name, reply in ask_each(site, data, "CONFIG", "GET", "*").items():
         lasting = {key: value for key, value in pairs(reply).items() if not OF_THE_MOMENT.fullmatch(key)}
+        link = site.folder_of(inventory.node(name)) / Path(lasting["aclfile"]).name
+        lasting["aclfile"] = link.readlink().name if link.is_symlink() else link.name
         yield from ((f"{key} of {name}", re.sub(r" continues:\S+", "", value)) for key, value in lasting.items())  # in the title
     for name, users in ask_each(site, [*data, *sentinels], "ACL", "LIST").items():
         yield from ((f"user {user.split()[1]} of {name}", re.sub("#[0-9a-f]{64}", "#", user)) for user in users)
@@ -40,7 +45,7 @@ def _traits(site: Site) -> Iterator[tuple[str, Any]]:
         yield from (
             (f"file {file.name} of {node.name}", "there")
             for file in site.folder_of(node).glob("*")
-            if not RECORDS.fullmatch(file.name)
+            if not RECORDS.fullmatch(file.name) and not (file.name == OPENED and file.is_symlink())
         )
     yield from ((name, "there") for name in site.leftovers() if not name.endswith("-data"))  # volumes of former nodes stay
 
