@@ -1,6 +1,6 @@
 """Gathers all facts about a stack for `status`, `ls` and `verify`: also kept files, backups, monitoring and the other site.
 
-`up`, `repair` and the drills use `health/gather.py` alone, because they must not wait for a person's decision about these.
+`repair` leaves out all but the other site, because it must not wait for a person's decision about the rest.
 """
 
 from concurrent.futures import ThreadPoolExecutor
@@ -15,17 +15,23 @@ from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
 
 
+def gather_sites(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+    """Gather the facts of this site and of the other one. Without those, a diagnosis would miss the copy that it may have."""
+    facts = gather(fleet, access, observation)
+    if not can_be_site(access.inventory.declared):
+        return facts
+    from topologies.standby.other_site import add_other_site  # noqa: PLC0415 - slow, and not every stack needs it
+
+    return add_other_site(facts, access)
+
+
 def examine(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     inventory, declared = access.inventory, access.inventory.declared
     with ThreadPoolExecutor(1) as pool:
         kept = pool.submit(list_kept_files, inventory, [node.name for node in observation.answering])
-        facts = gather(fleet, access, observation)
+        facts = gather_sites(fleet, access, observation)
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     # These imports are slow, and not every stack needs them.
-    if can_be_site(declared):
-        from topologies.standby.other_site import add_other_site  # noqa: PLC0415
-
-        facts = add_other_site(facts, access)
     if declared.backup.needs_agent:
         from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415
 

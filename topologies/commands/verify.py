@@ -14,8 +14,8 @@ from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
+from topologies.examination import examine_now
 from topologies.health.diagnosis import diagnose
-from topologies.health.gather import gather_now
 from topologies.health.observation import observe
 from topologies.plural import plural
 from topologies.stack.inventory import Access
@@ -27,7 +27,7 @@ MAX_FAILURES_SHOWN = 40
 def require_up(access: Access) -> None:
     """Raises Unreachable when not a single node of the stack answers."""
     if not observe(access).answering:
-        raise Unreachable(f"stack {access.inventory.stack} is not up: ", diagnose(gather_now(access)).causes[0].message)
+        raise Unreachable(f"stack {access.inventory.stack} is not up: ", diagnose(examine_now(access)).causes[0].message)
 
 
 def show(console: Console, access: Access, collector: Collector, seconds: float) -> None:

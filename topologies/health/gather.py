@@ -48,12 +48,6 @@ def gather(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     )
 
 
-def gather_now(access: Access) -> Facts:
-    """Run `gather` on new connections."""
-    with Fleet(access) as fleet:
-        return gather(fleet, access, look(fleet, access.inventory))
-
-
 def _nodes_to_read(observation: Observation, inventory: Inventory) -> set[str]:
     """The nodes that do not work, and one other for the disk of each host. Each costs a process in a container."""
     states = [observation.of(node.name) for node in inventory.data_nodes]

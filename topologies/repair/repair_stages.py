@@ -19,9 +19,9 @@ from topologies.converge.hand_back import hand_back
 from topologies.converge.lost_data import settle_lost_data
 from topologies.converge.wait_until_settled import await_settled
 from topologies.errors import Busy, CheckFailed, ToolkitError
+from topologies.examination import gather_sites
 from topologies.health.diagnosis import diagnose
 from topologies.health.functions import library_differences
-from topologies.health.gather import gather
 from topologies.health.observation import Observation, look
 from topologies.health.problem_types import Problem, SlotsWithoutPrimary
 from topologies.health.problems import shape_problems
@@ -106,7 +106,7 @@ def _assess_replication(access: Access) -> Assessment:
 
 
 def _assess_by_diagnosis(fleet: Fleet, access: Access, observation: Observation) -> Assessment:
-    diagnosis = diagnose(gather(fleet, access, observation))
+    diagnosis = diagnose(gather_sites(fleet, access, observation))
     return Assessment(diagnosis.problems, plan_convergence(diagnosis, access.inventory.stack))
 
 

@@ -160,6 +160,7 @@ def test_a_rebuilt_source_takes_no_writes_while_the_standby_has_the_only_copy(si
     sites.source.script("status").failed().says(f"promote --stack {sites.standby.name} --accept-loss")
     refusal = sites.source.script("up").failed(ExitCode.MISSED)
     assert_guide_shows(sites, refusal, "has no data")
+    assert "The cause" not in refusal.text
     assert primary_of(sites.source) is None
     follow(Remedy.PROMOTE_WITH_LOSS, refusal, sites.source.env).ok()
     sites.source.script("up").ok()

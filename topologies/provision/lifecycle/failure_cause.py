@@ -5,8 +5,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.examination import examine_now
 from topologies.health.diagnosis import diagnose
-from topologies.health.gather import gather_now
+from topologies.next_steps import Advice
 from topologies.stack.inventory import Access
 
 log = logging.getLogger(__name__)
@@ -18,11 +19,16 @@ def with_cause(accesses: Callable[[], Iterable[Access]]) -> Iterator[None]:
         yield
     except (CheckFailed, Unreachable) as error:
         try:
-            causes = [cause for access in accesses() for cause in diagnose(gather_now(access)).causes[:1] if cause.stops_up]
+            causes = [cause for access in accesses() for cause in diagnose(examine_now(access)).causes[:1] if cause.stops_up]
         except ToolkitError as unknown:  # as after a first `up`, which has left no outputs
             log.info("the cause of the failure is unknown: %s", unknown)
             causes = []
         for cause in causes:
-            if not {step.line() for step in cause.advice} <= {step.line() for step in error.advice}:
+            if not _steps(cause.advice) <= _steps(error.advice):
                 error.add("\nThe cause: ", cause.message)
         raise
+
+
+def _steps(advice: Iterable[Advice]) -> set[tuple[str, str]]:
+    """What a person has to do, whatever the wording of its condition."""
+    return {(step.first, step.command()) for step in advice}
