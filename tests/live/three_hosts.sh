@@ -181,7 +181,11 @@ down() {
         empty_and_stop "$i" "$1" &
     done
     wait
-    for i in $(seq 9); do ip netns del "rt$ENVIRONMENT-h$i" 2>/dev/null || true; done
+    for i in $(seq 9); do
+        # A namespace with unfinished connections outlives its name, and its link would be in the way of the next hosts.
+        ip link del "rt$ENVIRONMENT-vh$i" 2>/dev/null || true
+        ip netns del "rt$ENVIRONMENT-h$i" 2>/dev/null || true
+    done
     ip link del "$BRIDGE" 2>/dev/null || true
     iptables -D FORWARD -i "$BRIDGE" -o "$BRIDGE" -j ACCEPT 2>/dev/null || true
     # Engines leave their mounted network namespaces behind.
