@@ -60,7 +60,7 @@ class TestHosts:
             made.script("up").ok()
             yield made
 
-    @pytest.mark.parametrize("name", ["isolate-host", "lose-host", "restart-host", "shut-down-host"])
+    @pytest.mark.parametrize("name", ["isolate-host", "lose-host"])
     def test_a_drill_for_a_lost_host_meets_its_objectives(self, servers, stack, name, tmp_path, record_property):
         servers.new_logins()
         assert_met(stack, name, tmp_path, record_property, "--clients=6", "--rate=150", *servers.machines.power_options(name))

@@ -44,7 +44,7 @@ def test_what_cannot_be_is_refused_beforehand() -> None:
         spec_of(backup(), BACKUPS, 2, "copy")
     heavy = tuple(record(number).model_copy(update={"used_memory_bytes": 60_000_000}) for number in (1, 2, 3, 4, 5))
     source = backup(**SMALL).model_copy(update={"shards": heavy})
-    with pytest.raises(CheckFailed, match="each of 3 shards would hold about 95.4 MiB"):
+    with pytest.raises(CheckFailed, match=r"each of 3 shards would hold about 95\.4 MiB"):
         spec_of(source, BACKUPS, 3, "copy")
     assert spec_of(source, BACKUPS, 5, "copy")
 
