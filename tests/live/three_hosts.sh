@@ -11,6 +11,7 @@
 # With THREE_HOSTS=1 they are at 10.99.1.11 … 13, beside those of somebody else.
 # Needs root, dockerd, iptables, iproute2, openssl.
 set -euo pipefail
+unset SSH_CLIENT_OF_TEST # a drill restarts hosts, and their processes are not its leftovers (ssh_servers.py)
 ENVIRONMENT=${THREE_HOSTS:-0}
 NET=10.99.$ENVIRONMENT BRIDGE=rt$ENVIRONMENT-hosts
 NUMBERS=$(seq "${HOSTS_COUNT:-3}")
