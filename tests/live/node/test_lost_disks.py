@@ -149,7 +149,7 @@ def test_up_creates_two_lost_primaries_without_emptying_their_replicas(make, eng
     for name in outages.primaries()[:2]:
         outages.stack.container(name).remove(force=True)
         outages.stack.remove_volume(outages.inventory.node(name).volume)
-    outages.stack.script("repair").failed(10).says("keeps the newest copy")
+    outages.stack.script("repair").failed(10).says("keep the newest copy")
     outages.stack.script("up").ok()
     outages.stack.script("status").ok()
     assert outages.unserved() == set()
