@@ -170,7 +170,8 @@ def main(
         scenarios = {folder: Scenario.of(choice) for folder, choice in chosen.items()}
     print(f"{len(outcomes_of(scenarios))} of {len(scenarios)} scenarios are done; report in {report}", flush=True)
     try:
-        with release_of(release) as searched:
+        with release_of(release) as searched, tempfile.TemporaryDirectory(prefix="explore-images-") as images:
+            os.environ["KEPT_IMAGES"] = images  # copying them to three new hosts would take a third of such a scenario
             work_together(jobs, scenarios, searched, most_tries, time.monotonic() + minutes * 60)
     finally:
         disks.release()

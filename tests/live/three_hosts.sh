@@ -8,6 +8,7 @@
 #   three_hosts.sh serve_ssh FOLDER   each host runs sshd for the user deploy, with the files in FOLDER/ssh, from now on
 #   three_hosts.sh drop_ssh N FOLDER  the SSH connections of host N end
 # The hosts whose numbers are in DOCKER_28 at `up` run the Docker of other_engine.sh.
+# With KEPT_IMAGES=FOLDER, `down` moves the hosts' images there, and the next `up` begins with them.
 # With THREE_HOSTS=1 they are at 10.99.1.11 … 13, beside those of somebody else.
 # Needs root, dockerd, iptables, iproute2, openssl.
 set -euo pipefail
@@ -119,9 +120,16 @@ up() {
         install -D /dev/null "$1/h$i/is-28"
     done
     for i in $NUMBERS; do
+        [ -z "${KEPT_IMAGES:-}" ] || move_images "$KEPT_IMAGES/h$i" "$1/h$i/data"
         connect "$i"
         start "$i" "$1"
     done
+}
+
+move_images() {
+    [ -d "$1/image" ] && [ -d "$1/overlay2" ] || return 0
+    mkdir -p "$2"
+    mv "$1/image" "$1/overlay2" "$2/"
 }
 
 # Simulate a power cut: take the host's link down and kill its processes, which are found by their folder.
@@ -191,6 +199,7 @@ down() {
     iptables -D FORWARD -i "$BRIDGE" -o "$BRIDGE" -j ACCEPT 2>/dev/null || true
     # Engines leave their mounted network namespaces behind.
     awk -v own="$1/" 'index($2, own) == 1 {print $2}' /proc/mounts | sort -r | xargs -r umount
+    for i in ${KEPT_IMAGES:+$NUMBERS}; do move_images "$1/h$i/data" "$KEPT_IMAGES/h$i"; done
     rm -rf "$1"
 }
 
