@@ -153,6 +153,14 @@ def test_a_restore_that_is_interrupted_can_be_given_up(stack: Stack) -> None:
     assert lost(access, before) == []
 
 
+def test_giving_up_starts_no_node_of_a_stack_that_is_not_closed(stack: Stack) -> None:
+    stack.container("node-1").stop()
+    stack.script("restore", "--abandon").ok().says("is not closed")
+    assert stack.container("node-1").status == "exited"
+    stack.container("node-1").start()
+    stack.wait_healthy(stack.access(), 60)
+
+
 def test_a_replica_that_joins_a_shard_during_its_restore_is_opened_with_it(make: Callable[[dict[str, Any]], Stack]) -> None:
     """A cluster moves a spare replica to the restored primary when its own replicas start late."""
     stack = make({**SPEC, "topology": "cluster", "replicas": 2, "backup": {}})

@@ -9,6 +9,7 @@ from topologies.backup.restore.prepare_nodes import start_stopped_nodes
 from topologies.backup.stack_backups import StackBackups
 from topologies.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.data.copy.copy_snapshots import CopyResult
+from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import Containers
 from topologies.progress import Report
@@ -35,13 +36,24 @@ def restore(
 
 
 def abandon(access: Access) -> list[str]:
-    """Open nodes that an unfinished restore has closed, with the data that they hold now; returns their names."""
+    """Open nodes that an unfinished restore has closed, with the data that they hold now; returns their names.
+
+    If a stopped node does not start, the others are opened, and Unreachable is raised.
+    """
     with locks_of(access).hold(RESTORE):
         containers = Containers(access.inventory)
-        start_stopped_nodes(access, containers)  # only a running node shows that it is closed
-        observation = observe(access)
-        closed = [access.inventory.node(node.name) for node in observation.closed_nodes]
-        open_nodes(access, containers, closed)
-        # An earlier release could leave nodes that were open, but closed from their next start.
-        open_next_starts(containers, [node for node in access.inventory.data_nodes if observation.of(node.name).reachable])
+        try:
+            start_stopped_nodes(access, containers)  # only a running node can be opened
+        except (Unreachable, CheckFailed) as error:
+            opened = ", ".join(_open_running_nodes(access, containers)) or "no node"
+            raise Unreachable(f"opened {opened}, but a stopped node stays closed: ", error) from None
+        return _open_running_nodes(access, containers)
+
+
+def _open_running_nodes(access: Access, containers: Containers) -> list[str]:
+    observation = observe(access)
+    closed = [access.inventory.node(node.name) for node in observation.closed_nodes]
+    open_nodes(access, containers, closed)
+    # An earlier release could leave nodes that were open, but closed from their next start.
+    open_next_starts(containers, [node for node in access.inventory.data_nodes if observation.of(node.name).reachable])
     return [node.name for node in closed]

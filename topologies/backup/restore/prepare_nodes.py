@@ -6,7 +6,7 @@ from functools import partial
 
 from topologies.backup.restore.compatibility import serving_primaries
 from topologies.backup.restore.damaged_nodes import damaged_nodes, set_files_aside
-from topologies.converge.closed_nodes import close_nodes, open_unchanged_nodes
+from topologies.converge.closed_nodes import FOLDER, close_nodes, open_unchanged_nodes
 from topologies.converge.lost_data import refuse_lost_data
 from topologies.errors import HoldsData, Unreachable
 from topologies.health.observation import Observation, observe
@@ -14,6 +14,7 @@ from topologies.hosts.node_containers import Containers
 from topologies.next_steps import Remedy
 from topologies.progress import Report
 from topologies.reshard.journal import no_moves
+from topologies.servers.closed_for_restore import FILE
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.waiting import Wait, wait_until
 
@@ -64,12 +65,15 @@ def start_nodes(
 def start_stopped_nodes(access: Access, containers: Containers) -> None:
     """Start the nodes that an exchange of files may have left stopped. Raises Unreachable if one of them does not answer.
 
-    Files are exchanged only on a single Docker host. Nodes without a container are left to `up`.
+    Files are exchanged only on a single Docker host, and only in closed volumes. Nodes without a container are left to `up`.
     """
     inventory = access.inventory
     if inventory.is_on_hosts:
         return
-    stopped = [node for node in inventory.nodes if (found := containers.inspect(node)) and not found["State"]["Running"]]
+    is_running = {node: found["State"]["Running"] for node in inventory.nodes if (found := containers.inspect(node))}
+    if all(containers.lacks(node, f"{FOLDER}/{FILE}") for node in is_running):
+        return
+    stopped = [node for node in is_running if not is_running[node]]
     containers.start(stopped)
     wait_until(
         "the nodes that were stopped",
