@@ -279,7 +279,7 @@ def require_empty(access: Access, shards: TargetShards) -> None:
     keys = sum(int(value.partition("keys=")[2].partition(",")[0]) for value in counts)
     libraries = sum(int(info.get("number_of_libraries", "0")) for info in infos)
     if keys or libraries:
-        held = f"{plural(keys, 'key')}" + (f" and functions ({libraries} libraries)" if libraries else "")
+        held = plural(keys, "key") + (" and functions" if libraries else "")
         raise HoldsData(f"stack {access.inventory.stack} holds {held}. Nothing was changed; --accept-loss gives them up")
 
 
