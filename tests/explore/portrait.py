@@ -15,7 +15,9 @@ OF_THE_MOMENT = re.compile(r"replicaof|slaveof|(master|primary)auth|requirepass"
 """Parameters that follow from the current roles and passwords."""
 OF_SENTINELS = ("num-slaves", "num-other-sentinels", "quorum", "down-after-milliseconds", "failover-timeout", "flags")
 OF_CONTAINERS = ("RestartPolicy", "Memory", "Ulimits", "PidsLimit")
-RECORDS = re.compile(r"kept|unused|damaged.*|histories|pinned.*|crashed|verdict|last-.*|position|heartbeat|dump\.rdb|\.pulumi-state")
+RECORDS = re.compile(
+    r"kept|unused|damaged.*|histories|pinned.*|crashed|verdict|last-.*|position|heartbeat|dump\.rdb|\.pulumi-state"
+)
 """Files that tell of the past on purpose."""
 OPENED = "fenced.acl"
 """A server that starts during a restore keeps this `aclfile` until its next start. The end of the restore makes it a link."""
