@@ -89,7 +89,7 @@ def passed(server: Server, targets: Sequence[Target]) -> module.CopyPosition:
     names = [f"node-{number}" for number in range(len(targets))]
     shards = TargetShards(tuple(names), {slot: names[slot % len(names)] for slot in range(16384)})
     connections = cast(dict[str, TargetConnection], dict(zip(names, targets, strict=True)))
-    return stream(cast(ScratchConnection, server), connections, shards, lambda *_: None)
+    return stream(cast(ScratchConnection, server), connections, shards, lambda *_: None, lambda: None)
 
 
 @pytest.fixture(autouse=True)

@@ -333,29 +333,31 @@ def _connected(access: Access, shards: TargetShards) -> Iterator[dict[str, Targe
 
 
 def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Report) -> CopyPosition:
-    """Copy the keys of one snapshot; after a failover of a target, go on with its new primary."""
-    wait = Wait("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
+    """Copy the keys of one snapshot; after a failover of a target, go on with its new primary.
 
-    def progress(keys: int, size: int) -> None:
-        wait.restart()
-        watch(keys, size)
+    Only keys that the targets have confirmed count as progress: a target may refuse the same keys forever.
+    """
+    outage: Wait | None = None
 
-    session = snapshot.scratch.connect(DUMP_SECONDS)
-    try:
+    def confirmed() -> None:
+        nonlocal outage
+        outage = None
+
+    with closing(snapshot.scratch.connect(DUMP_SECONDS)) as session:
         while True:
             try:
                 shards = find_targets(access)
                 targets = connect(access, shards, unlimited=True)
                 try:
-                    return stream(session, targets, shards, progress)
+                    return stream(session, targets, shards, watch, confirmed)
                 finally:
                     disconnect(targets)
             except Unreachable as error:
-                say(f"looking for the present primaries: {error}")
-                if not wait.pause(error):
+                if outage is None:
+                    say(f"looking for the present primaries: {error}")
+                    outage = Wait("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
+                if not outage.pause(error):
                     raise
-    finally:
-        session.close()
 
 
 def _await_replicas(access: Access) -> None:

@@ -57,9 +57,16 @@ class CopyNotes:
 
 
 def stream(
-    session: ScratchConnection, targets: Mapping[str, TargetConnection], shards: TargetShards, progress: CopyProgress
+    session: ScratchConnection,
+    targets: Mapping[str, TargetConnection],
+    shards: TargetShards,
+    progress: CopyProgress,
+    confirmed: Callable[[], None],
 ) -> CopyPosition:
-    """Copy all keys that were not copied yet. Raises TargetMoved after a failover; call it again with the new primaries."""
+    """Copy all keys that were not copied yet. Raises TargetMoved after a failover; call it again with the new primaries.
+
+    `progress` is told of keys when they are sent, and `confirmed` is called whenever the targets have a whole batch.
+    """
     notes = CopyNotes(session)
     position = CopyPosition(**(notes.read("position") or {}))
     session.ask(
@@ -79,6 +86,7 @@ def stream(
             position.keys += batch.keys
             position.bytes += batch.bytes
             notes.write("position", asdict(position))
+            confirmed()
     position.finished = True
     notes.write("position", asdict(position))
     return position

@@ -8,11 +8,12 @@ from functools import partial
 
 from topologies.byte_sizes import format_bytes
 from topologies.data.copy.target_shards import TargetShards
-from topologies.errors import CheckFailed, ToolkitError
+from topologies.errors import CheckFailed
 from topologies.health.observation import observe
 from topologies.hosts.node_containers import DATA, Containers
 from topologies.next_steps import Remedy
-from topologies.servers.node_connections import Fleet
+from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.replies import info_fields
 from topologies.stack.inventory import Access
 from topologies.waiting import Wait
 
@@ -33,20 +34,24 @@ class Disk:
 
 
 def require_writable(access: Access, shards: TargetShards) -> None:
-    """Raises CheckFailed when a primary refuses writes, as it does without enough replicas or with a full disk."""
+    """Raises CheckFailed when a primary refuses writes: without enough replicas, with a full disk, or in a split cluster."""
     wait = Wait("primaries to accept writes", PATIENCE_SECONDS, POLL_SECONDS)
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         while True:
-            answers = fleet.each(lambda link: link.ask(*WRITE_PROBE))
-            refusals = [
-                f"{name} refuses writes: {answer}"
-                for name, answer in answers.items()
-                if isinstance(answer, ToolkitError) and PROBE_ACCEPTED not in str(answer)
-            ]
+            answers = fleet.each(partial(refusal_of, is_cluster=access.inventory.topology == "cluster"))
+            refusals = [f"{name} refuses writes: {answer}" for name, answer in answers.items() if answer]
             if not refusals:
                 return
             if not wait.pause(refusals[0]):
                 raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed", Remedy.STATUS(access.inventory.stack))
+
+
+def refusal_of(link: Link, is_cluster: bool) -> str:
+    """Why a primary would refuse a key, or nothing. A cluster that is down refuses only commands with keys, so not the probe."""
+    if is_cluster and info_fields(str(link.ask("CLUSTER", "INFO")))["cluster_state"] != "ok":
+        return "it takes the cluster to be down"
+    (reply,) = link.ask_all([WRITE_PROBE])
+    return str(reply) if isinstance(reply, Refused) and PROBE_ACCEPTED not in str(reply) else ""
 
 
 def require_disk(access: Access, data_bytes: Mapping[str, float]) -> None:
