@@ -15,6 +15,7 @@ from topologies.commands.replay import as_data, show, telling
 from topologies.errors import UsageError
 from topologies.hosts.state_guard import current_access
 from topologies.provision.lifecycle.confirmation import confirm_replacing
+from topologies.servers.closed_for_restore import MOMENT
 
 app = new_app(help=__doc__)
 
@@ -86,7 +87,7 @@ def restore(
         extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),
     ):
         say(f"{utc_time(second)}: {', '.join(f'shard {node.shard} from {node.node}' for node in plan.nodes)}")
-        done = copy_into_closed_stack(target, contents, replace, f"archive-{second}", say, watch)
+        done = copy_into_closed_stack(target, contents, replace, f"{MOMENT}{second}", say, watch)
     if as_json:
         sources = {str(node.shard): node.node for node in plan.nodes}
         print_json({"at": second, "skew_seconds": plan.skew_seconds, "sources": sources, **as_data(done)})

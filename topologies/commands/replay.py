@@ -30,6 +30,7 @@ from topologies.hosts.state_guard import current_access
 from topologies.plural import plural
 from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import confirm_replacing
+from topologies.servers.closed_for_restore import FILES
 from topologies.stack.inventory import Inventory, database_count
 
 SECONDS_BETWEEN_LINES = 5.0
@@ -89,7 +90,7 @@ def require_current(snapshot: SnapshotFile, inventory: Inventory, say: Report) -
 
 def name_of(snapshots: Sequence[SnapshotFile]) -> str:
     """Derive the copy's name from its files, so that an interrupted copy of the same files resumes."""
-    return f"files-{hashlib.sha256(''.join(one.source for one in snapshots).encode()).hexdigest()[:12]}"
+    return f"{FILES}{hashlib.sha256(''.join(one.source for one in snapshots).encode()).hexdigest()[:12]}"
 
 
 @contextmanager

@@ -15,7 +15,8 @@ from topologies.health.shards import LiveShard, live_shards
 from topologies.health.slots import cluster_slots
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_volumes import DOCKER_SECONDS, has_volume
-from topologies.next_steps import Advice, Remedy
+from topologies.next_steps import Advice, Remedy, by_hand
+from topologies.servers.closed_for_restore import CHECK, FILES, MOMENT
 from topologies.spec.fields.backup import VOLUME
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
@@ -74,9 +75,18 @@ def loss_of(lost: Sequence[LiveShard], inventory: Inventory, has_backups: bool) 
     return problem, (restore, empty) if has_backups else (empty,)
 
 
-def continued_restore(observation: Observation, inventory: Inventory) -> Advice:
-    """The command that continues an unfinished restore. It names the shard if others are open, so that these keep their data."""
+def continued_restore(observation: Observation, inventory: Inventory) -> tuple[Advice, ...]:
+    """The command that continues an unfinished restore with the same data.
+
+    It names the shard if others are open, so that these keep their data.
+    """
+    stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK)
+    if name.startswith(MOMENT):
+        return (Remedy.RESTORE(stack, "--at", name.removeprefix(MOMENT)),)
+    if name.startswith(FILES):
+        return by_hand("run the same `replay` again"), Remedy.RESTORE(stack, when="to take the latest backup instead")
     shards = live_shards(observation, inventory).values()
     closed = [shard for shard in shards if any(observation.of(name).closed_for for name in shard.nodes)]
     is_open = [shard for shard in shards if shard not in closed and any(observation.of(name).reachable for name in shard.nodes)]
-    return Remedy.RESTORE(inventory.stack, *(("--shard", str(closed[0].number)) if closed and is_open else ()))
+    backup = ("--backup", name) if name[:1].isdigit() else ()  # nodes are also closed before a backup is chosen
+    return (Remedy.RESTORE(stack, *backup, *(("--shard", str(closed[0].number)) if closed and is_open else ())),)

@@ -12,6 +12,7 @@ from topologies.health.facts import Facts
 from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_shards
 from topologies.hosts.node_volumes import Volume
 
+RESTORE = "redis-topologies restore --stack shop"
 SHARD_2 = ("node-2-1", "node-2-2")
 
 
@@ -81,7 +82,24 @@ def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(cl
     cluster = formed()
     seen = cluster.observe()
     seen = replace(seen, nodes=tuple(replace(node, closed_for="b") if node.name in closed else node for node in seen.nodes))
-    assert continued_restore(seen, cluster.inventory).command() == f"redis-topologies restore --stack shop{option}"
+    assert [step.command() for step in continued_restore(seen, cluster.inventory)] == [f"{RESTORE}{option}"]
+
+
+@pytest.mark.parametrize(
+    ("closed_for", "commands"),
+    [
+        ("20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
+        ("last-look-before-20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
+        ("archive-1798649335", [f"{RESTORE} --at 1798649335"]),
+        ("files-0123456789ab", ["", RESTORE]),
+        ("backup-of-shop", [RESTORE]),
+    ],
+)
+def test_an_unfinished_restore_is_continued_with_the_data_that_was_chosen(closed_for, commands):
+    cluster = formed()
+    seen = cluster.observe()
+    seen = replace(seen, nodes=tuple(replace(node, closed_for=closed_for) for node in seen.nodes))
+    assert [step.command() for step in diagnose(Facts(cluster.inventory, seen)).advice] == commands
 
 
 def test_backups_are_looked_for_where_they_leave_their_password():
