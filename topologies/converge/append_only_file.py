@@ -11,11 +11,16 @@ import time
 from topologies.converge.data_files import await_idle, await_rewritten, save_snapshot
 from topologies.errors import CheckFailed
 from topologies.health.parameters import live_values
+from topologies.hosts.node_containers import DATA, Containers
 from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Inventory
 
 APPEND_ONLY = "appendonly"
+SET_LOG_ASIDE = (
+    f"cd {DATA} && if [ -e appendonlydir ]; then mkdir -p unused && rm -rf unused/appendonlydir && mv appendonlydir unused/; fi"
+)
+"""What the node's next start would do (topologies/node/data_files.sh). Until then, the old log would date the node's data."""
 
 
 def switch_append_only(fleet: Fleet, inventory: Inventory, report: Report) -> list[str]:
@@ -35,6 +40,8 @@ def switch_append_only(fleet: Fleet, inventory: Inventory, report: Report) -> li
             continue
         began = time.monotonic()
         (_switch_on if declared == "yes" else _switch_off)(link, bool(inventory.parameters["data"].get("save")))
+        if declared == "no":
+            Containers(inventory).run(node, SET_LOG_ASIDE)
         lines.append(f"{APPEND_ONLY} {declared} on {node.name}, its data written anew in {time.monotonic() - began:.1f} s")
         report(lines[-1])
     return lines

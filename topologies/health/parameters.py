@@ -28,7 +28,9 @@ ALL_EVENTS = "g$lshzxetd"
 
 def expected_parameters(inventory: Inventory) -> dict[str, str]:
     """Every parameter of data nodes whose value is known beforehand: those declared, and the engine's defaults for the rest."""
-    defaults = undeclared(inventory.engine.name, inventory.declared.engine.version)
+    defaults = dict(undeclared(inventory.engine.name, inventory.declared.engine.version))
+    if inventory.topology == "cluster":
+        defaults.pop("databases", None)  # a node of a cluster replaces this value at its start
     return {**defaults, **inventory.parameters.get("data", {})}
 
 

@@ -10,7 +10,7 @@ import pytest
 from tests.unit.fake_connections import FakeFleet
 from tests.unit.observations import PERSISTENCE, inventory_of, observed, primary, replicated, server
 from topologies.converge import data_files
-from topologies.converge.append_only_file import switch_append_only
+from topologies.converge.append_only_file import SET_LOG_ASIDE, switch_append_only
 from topologies.converge.data_files import files, save_changes
 from topologies.converge.parameters import (
     Applied,
@@ -24,7 +24,7 @@ from topologies.converge.restart_order import data_loss
 from topologies.errors import CheckFailed
 from topologies.health.observation import NodeState, Observation
 from topologies.health.parameters import differing, same
-from topologies.hosts.node_containers import relevant_lines
+from topologies.hosts.node_containers import Containers, relevant_lines
 
 INVENTORY = inventory_of("replication", parameters={"tcp-backlog": 600, "hz": 20})
 DECLARED = INVENTORY.parameters["data"]
@@ -126,6 +126,13 @@ def test_what_nobody_declares_is_set_to_the_default_of_the_engine() -> None:
     assert fleet.links["node-2"].config["slowlog-max-len"] == "128"
 
 
+def test_a_start_parameter_that_has_left_the_spec_waits_for_a_restart() -> None:
+    fleet = fleet_with(enable_debug_command="yes")
+    for link in fleet.links.values():
+        link.fixed = frozenset({"enable-debug-command"})
+    assert apply_parameters(fleet.as_fleet, INVENTORY)["node-2"] == Applied(waiting=("enable-debug-command",))
+
+
 def test_the_append_only_file_is_noted_as_on_only_after_it_was_written() -> None:
     fleet = fleet_with(appendonly="no")
     for link in fleet.links.values():
@@ -178,12 +185,13 @@ def test_snapshots_stop_only_after_the_append_only_file_was_written() -> None:
     ("policy", "before"),
     [("rdb", [("BGSAVE",)]), ("none", [])],
 )
-def test_a_snapshot_is_written_before_the_append_only_file_goes(policy: str, before: list[tuple[str, ...]]) -> None:
+def test_a_snapshot_is_written_before_the_append_only_file_goes(policy, before, monkeypatch) -> None:
     inventory = inventory_of("standalone", persistence={"policy": policy})
     fleet = FakeFleet(inventory, inventory.parameters["data"] | {"appendonly": "yes"})
     fleet.links["node-1"].info = IDLE
+    monkeypatch.setattr(Containers, "run", lambda _self, node, script: fleet.links[node.name].log.append((script,)))
     switch_append_only(fleet.as_fleet, inventory, lambda _: None)
-    assert fleet.links["node-1"].sent == [*before, ("CONFIG", "SET", "appendonly", "no"), ("CONFIG", "REWRITE")]
+    assert fleet.links["node-1"].sent == [*before, ("CONFIG", "SET", "appendonly", "no"), ("CONFIG", "REWRITE"), (SET_LOG_ASIDE,)]
 
 
 def test_changes_that_only_memory_has_are_saved_before_a_node_stops(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -62,7 +62,11 @@ def test_defaults_are_on_record_for_what_a_spec_may_set_and_for_nothing_that_mov
     assert not set(known) & set(OWNED)
     assert not {"replica-priority", "cluster-allow-replica-migration"} & set(known)
     assert not any(name.startswith("tls-") for name in known)
-    assert "databases" not in known, "a cluster has one, whatever the default is"
+    assert (known["tcp-backlog"], known["enable-debug-command"]) == ("511", "no")
+
+
+def test_a_cluster_may_have_one_database_whatever_the_default_is() -> None:
+    assert list(parameter_drift(NODE, DECLARED, LIVE | {"databases": "1"})) == []
 
 
 def test_an_engine_that_is_not_on_record_is_compared_with_what_is_declared_alone() -> None:
