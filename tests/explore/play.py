@@ -237,7 +237,8 @@ class Game:
                 os.killpg(process_group, signal.Signals[event.upper()])
 
         interruption = Interruption(interrupt, step.moment, command.shows_progress_by) if event else None
-        if (left := self._run_lines(step.command, lines, interruption)) and (has_happened or is_migration(left)):
+        left = self._run_lines(step.command, lines, interruption)
+        if left and (has_happened or is_migration(left) or step.command == "rotate"):  # their errors ask for another run
             self._session.unfinished.append((step.command, left))
         if event and not has_happened:
             self._log("the command ended before its interruption")

@@ -8,10 +8,11 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.errors import ExitCode, InvalidInput, Unreachable, UsageError
+from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.health.observation import Observation, observe
+from topologies.health.preconditions import require_rotatable
 from topologies.hosts.state_guard import current_access
-from topologies.next_steps import Blank, Remedy, advised
+from topologies.next_steps import Blank, Remedy, advised, by_hand
 from topologies.rotation.authority import authority_term
 from topologies.rotation.progress import authority_warning, is_unfinished, is_waiting
 from topologies.rotation.renewal import require_lasting, take_renewed_files
@@ -114,14 +115,14 @@ def _rotate_what_is_due(stack: Stack, access: Access, grace: int | None) -> bool
 
 
 def _rotate(stack: Stack, observation: Observation, begin: Begin, awaited: What | None) -> None:
-    if silent := [node.name for node in observation.nodes if not node.reachable]:
-        raise Unreachable(
-            f"{', '.join(silent)} would miss the new secrets, because nothing answers there",
-            Remedy.UP(stack, then="this command again"),
-        )
+    require_rotatable(observation, stack.access().inventory)
     _require_folder(stack)
     try:
         rotate(stack, begin, _report, wait=awaited is not None, waits_for_authority=awaited == "ca")
+    except ToolkitError as error:
+        if is_unfinished(stack.rotations(), stack.access().inventory):
+            error.add(". The rotation is not finished, and nobody is locked out", by_hand("after that, run this command again"))
+        raise
     except KeyboardInterrupt:
         _report("interrupted; nobody is locked out, and the same command, or --if-due, continues")
         raise

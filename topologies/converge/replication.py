@@ -267,7 +267,7 @@ def _demote(primaries: list[NodeState], observation: Observation, inventory: Inv
         stack = inventory.stack
         raise CheckFailed(
             f"stack {stack} has {len(holders)} primaries that hold data: {held}. Which of them is right cannot be told from "
-            "here, so nothing was changed",
+            "here, so no role was changed",
             *rival_primaries(observation, inventory),
         )
     watched = watched_primary(observation, inventory)

@@ -6,7 +6,7 @@ Each `require_…` raises the command's refusal.
 from collections.abc import Sequence
 from itertools import permutations
 
-from topologies.errors import CheckFailed
+from topologies.errors import CheckFailed, Unreachable
 from topologies.health.copies import newest_first
 from topologies.health.observation import NodeState, Observation
 from topologies.health.problems import shape_problems
@@ -95,3 +95,13 @@ def require_primaries(observation: Observation, inventory: Inventory) -> None:
     if lacking := [str(shard.number) for shard in live_shards(observation, inventory).values() if not shard.primary]:
         reason = f"shard {' and '.join(lacking)} has no primary that answers, or several"
         raise CheckFailed(f"a merge has to wait: {reason}", Remedy.STATUS(inventory.stack))
+
+
+def require_rotatable(observation: Observation, inventory: Inventory) -> None:
+    """For `rotate`, whose updates must reach every node. An update changes the users first, and then stops at two primaries."""
+    if silent := [node.name for node in observation.nodes if not node.reachable]:
+        reason = f"{', '.join(silent)} would miss the new secrets, because nothing answers there"
+        raise Unreachable(reason, Remedy.UP(inventory.stack, then="this command again"))
+    if rival_primaries(observation, inventory):
+        reason = f"a rotation has to wait, because stack {inventory.stack} has several primaries"
+        raise CheckFailed(reason, Remedy.STATUS(inventory.stack))

@@ -10,6 +10,7 @@ from tests.unit.observations import (
     formed,
     inventory_of,
     observed,
+    primary,
     replica,
     replicated,
     sentinel,
@@ -17,9 +18,11 @@ from tests.unit.observations import (
     watched,
 )
 from topologies.commands._status import cause_lines
+from topologies.errors import CheckFailed
 from topologies.health.diagnosis import diagnose
 from topologies.health.drift import Drift
 from topologies.health.facts import Facts
+from topologies.health.preconditions import require_rotatable
 from topologies.health.problem_types import StackState
 from topologies.hosts.kept_files import KeptFiles
 from topologies.hosts.node_volumes import Volume
@@ -167,3 +170,11 @@ def test_a_changed_login_of_the_replicas_is_the_cause_of_their_broken_links():
     (cause,) = found.causes
     assert ([one.text for one in cause.problems], cause.advice) == (["node-1: user replication cannot log in"], (UP,))
     assert {one.kind for one in cause.symptoms} == {"link", "writes_refused"}
+
+
+def test_a_rotation_does_not_begin_beside_two_primaries():
+    inventory = inventory_of("sentinel")
+    states = watched(inventory)
+    require_rotatable(observed(inventory, states), inventory)
+    with pytest.raises(CheckFailed, match="a rotation has to wait"):
+        require_rotatable(observed(inventory, states | {"node-2": primary("node-2", keys=12)}), inventory)
