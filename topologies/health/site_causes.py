@@ -46,12 +46,16 @@ def copy_elsewhere(facts: Facts, loss: Problem) -> tuple[Problem, Sequence[Advic
     return PlainProblem(loss.kind, loss.nodes, text, loss.state), [advice]
 
 
-def refusal_to_follow(decision: str, name: str, stack: str) -> Message | None:
-    """Why a node follows nobody, for each decision of topologies/node/standby.sh that needs a person."""
+def refusal_to_follow(decision: str, name: str, stack: str, is_outgrown: bool = False) -> Message | None:
+    """Why a node follows nobody, for each decision of topologies/node/standby.sh that needs a person.
+
+    `is_outgrown`: the other site has as many keys by now. It is then more likely right, so following it comes first.
+    """
     keep = Remedy.PROMOTE_WITH_LOSS(stack, when="to go on with the standby's data", gives_up="what the other site holds")
     follow = Remedy.UP_WITH_LOSS(stack, when="to follow it again", gives_up="the standby's data")
+    ways = (follow, keep) if is_outgrown else (keep, follow)
     reasons = {
-        "older": advised("the other site came back with older or much less data", keep, follow),
+        "older": advised("the other site came back with older or much less data", *ways),
         "newer": advised("the other site has a newer engine", Remedy.UP(stack, first="set the same engine.version")),
         "unsaved": advised("its own data cannot be kept aside", Remedy.UP(stack, first="make room on its disk")),
     }
@@ -62,7 +66,12 @@ def broken_links(facts: Facts, problems: Sequence[Problem]) -> Found:
     """No `up` of a standby brings its link back while the other site has no primary."""
     broken, other, stack = [problem for problem in problems if problem.kind == STANDBY_LINK], facts.other_site, facts.stack
     names, lost = tuple(name for problem in broken for name in problem.nodes), "if that site or its data is lost"
-    refusals = {name: refusal_to_follow(decision, name, stack) for name, decision in facts.standby_decisions.items()}
+    there = other.observation.nodes if other and other.observation else ()
+    keys = max((node.keys for node in there if node.is_primary), default=0)
+    refusals = {
+        name: refusal_to_follow(decision, name, stack, is_outgrown=keys >= facts.observation.of(name).keys)
+        for name, decision in facts.standby_decisions.items()
+    }
     if broken and other and other.observation and not other.has_primary:
         if other.latest:
             text = f"neither site takes writes, because the promotion of {other.latest} has not ended"

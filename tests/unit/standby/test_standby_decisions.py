@@ -223,3 +223,11 @@ def test_a_standby_without_a_source_is_not_sent_to_its_own_up(promoted, commands
     cut_off = site(*(follower(name, link_up=False) for name in NAMES))
     advice = diagnose(Facts(INVENTORY, cut_off, other_site=OtherSite("main", False, site(), promoted))).advice
     assert [step.command().removeprefix("redis-topologies ") for step in advice] == commands
+
+
+@pytest.mark.parametrize(("keys", "first"), [(0, "promote"), (1000, "up")])
+def test_a_standby_that_refuses_its_source_is_first_advised_to_follow_once_that_has_as_many_keys(keys, first):
+    refusing = site(*(follower(name, link_up=False) for name in NAMES))
+    other = OtherSite("main", True, site(primary("node-1", keys)))
+    advice = diagnose(Facts(INVENTORY, refusing, other_site=other, standby_decisions={"node-1": "older"})).advice
+    assert advice[0].command() == f"redis-topologies {first} --stack shop --accept-loss"
