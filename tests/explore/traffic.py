@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import count, cycle
 
+from redis import RedisError
 from redis.crc import key_slot
 
 from tests.explore import values
@@ -18,12 +19,15 @@ from tests.explore.history import Audited
 from topologies.drills.events import Operation, Record, decode
 from topologies.drills.judge.verdict import SECOND
 from topologies.drills.load.heartbeat import Heartbeat
+from topologies.waiting import retry
 
 TAGS = [next(tag for tag in count() if key_slot(b"%d" % tag) // 1366 == part) for part in range(12)]
 """One in each twelfth of the slots, so that every move of slots carries some."""
 WATCHED = TAGS[1]
 """It stays in the first shard, which the accidents hit."""
 PAUSE_SECONDS = 0.04
+READ_SECONDS = 10
+"""An endpoint learns of a new primary a moment after a client that asks the sentinels. The writers' pauses are judged anyway."""
 
 
 @dataclass(frozen=True)
@@ -119,8 +123,13 @@ class Traffic:
         """All that has happened so far, and with `reads` what each lane holds now."""
         records, lanes = tuple(self.records), {}
         if reads and self._connection:
-            with contextlib.closing(client_with(self._connection, 5, 5)) as reader:
-                for client, tag in ((client, tag) for client, habit in enumerate(HABITS) for tag in habit.tags):
-                    prefix = prefix_of(client, tag)
-                    lanes[client, tag] = values.parsed(json.loads(reader.eval(values.READ, 1, prefix + values.JOURNAL, prefix)))
+            lanes = retry("the application's data", self._read_lanes, READ_SECONDS, on=RedisError)
         return Audited(records, lanes, WATCHED, tuple(habit.name for habit in HABITS))
+
+    def _read_lanes(self) -> dict:
+        lanes = {}
+        with contextlib.closing(client_with(self._connection, 5, 5)) as reader:
+            for client, tag in ((client, tag) for client, habit in enumerate(HABITS) for tag in habit.tags):
+                prefix = prefix_of(client, tag)
+                lanes[client, tag] = values.parsed(json.loads(reader.eval(values.READ, 1, prefix + values.JOURNAL, prefix)))
+        return lanes
