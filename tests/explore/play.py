@@ -67,6 +67,8 @@ def _save_logs(sites: Sites, folder: Path) -> None:
                 logs[node.container] = container.logs(timestamps=True).decode(errors="replace")
         for name, text in logs.items():
             (folder / f"{name}.log").write_text(text)
+    for log in sites.live.hosts.machines.folder.glob("h*/log") if sites.live.hosts else ():
+        shutil.copy(log, folder / f"docker-{log.parent.name}.log")
     for log in sites.live.folder.glob("user/redis-topologies/log/*.log"):
         shutil.copy(log, folder)
 
