@@ -150,6 +150,12 @@ def test_an_archive_that_trails_too_far_or_has_trouble_turns_the_stack_red() -> 
     assert "no second can be restored yet" in health(SUCCESS, point_in_time=True).problems[0]
 
 
+@pytest.mark.parametrize("until", [0, NOON.timestamp() - 3600], ids=["from its start", "since a promotion"])
+def test_a_standby_owes_no_archive(until) -> None:
+    found = health(SUCCESS, {"current_until": until, "is_standby": True}, point_in_time=True)
+    assert (found.problems, "the archive waits for a promotion" in found.summary) == ((), True)
+
+
 def test_a_key_that_was_never_exported_is_reminded_of() -> None:
     assert "export-key" in health({"last_success": SUCCESS["last_success"]}).hints[0]
 

@@ -77,6 +77,8 @@ def _failing_steps(agent: Mapping[str, Any]) -> Iterator[str]:
 def _archived(settings: BackupSettings, archive: Mapping[str, Any], now: datetime) -> tuple[str, list[str]]:
     """Return a summary of the archive's progress, and its problems."""
     problems = [f"archive: {problem}" for problem in archive.get("problems", ())]
+    if archive.get("is_standby"):
+        return "the archive waits for a promotion", problems
     until = archive.get("current_until", 0.0)
     if not until:
         return "archive not open yet", [*problems, "no second can be restored yet, as far as the backup agent knows"]

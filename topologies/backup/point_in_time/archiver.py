@@ -69,6 +69,7 @@ class ArchiveWorker:
         self._job, self._log = job, log
         self._access = job.access()
         self._problems: dict[str, list[str]] = {}
+        self._is_standby = False
         self._uploader: Uploader | None = None
         self._slow = threading.Lock()
         noted = job.home.read(STATE)
@@ -89,6 +90,7 @@ class ArchiveWorker:
             while True:
                 began = time.monotonic()
                 self._tell("nodes", archiver.step())
+                self._is_standby = archiver.is_standby
                 time.sleep(max(0.0, began + FOLLOW_SECONDS - time.monotonic()))
 
     def store(self) -> None:
@@ -182,5 +184,5 @@ class ArchiveWorker:
     def _note(self) -> None:
         """For `status`: up to when the repository is complete, and what is wrong."""
         problems = [problem for lane in list(self._problems.values()) for problem in lane]
-        state = {"at": time.time(), **self._known, "problems": problems}
+        state = {"at": time.time(), **self._known, "problems": problems, "is_standby": self._is_standby}
         self._job.home.write(STATE, json.dumps(state))

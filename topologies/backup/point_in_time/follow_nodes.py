@@ -43,6 +43,7 @@ class NodeAnswer:
     look: RoleRecord
     history: str = ""
     is_rewriting: bool = False
+    is_standby: bool = False
 
 
 def ask(link: Link) -> NodeAnswer:
@@ -57,7 +58,8 @@ def ask(link: Link) -> NodeAnswer:
     history = fields.get("master_replid", "") if primary and not is_off else ""
     is_rewriting = is_off or "1" in (fields.get("aof_rewrite_in_progress"), fields.get("aof_rewrite_scheduled"))
     if fields.get("cluster_enabled") != "1":
-        return NodeAnswer(now, covered, RoleRecord(now, primary), history, is_rewriting)
+        is_standby = fields.get("replica_announced") == "0"
+        return NodeAnswer(now, covered, RoleRecord(now, primary), history, is_rewriting, is_standby)
     *answers, lease = link.ask_all([*cluster, LEASE])  # the lease is refused by all but the node with its slot
     texts = []
     for answer in answers:
@@ -104,6 +106,8 @@ class NodeFollower:
         self._noted: dict[str, tuple[int, RoleRecord]] = {}
         """The chapter and the role that were noted last, without the time."""
         self._covered: dict[str, float] = {}
+        self.is_standby = False
+        """Whether the nodes follow another site. Only a primary's files can be restored, so nothing is archived then."""
 
     def step(self) -> list[str]:
         """Ask and copy all nodes once; returns the problems, one sentence each.
@@ -112,6 +116,8 @@ class NodeFollower:
         """
         problems: dict[str, str] = {}
         answers = self._fleet.each(ask, seconds=3.0)
+        heard = [answer.is_standby for answer in answers.values() if isinstance(answer, NodeAnswer)]
+        self.is_standby = bool(heard) and all(heard)
         if is_left_to_servers(self._folder.parent, 2 if self._is_paused else 1):
             self._pause()
             return ["nothing is archived, because the disk is nearly full, and the servers need the rest"]

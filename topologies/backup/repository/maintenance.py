@@ -13,7 +13,7 @@ from topologies.backup.job import protocol
 from topologies.backup.job.job_context import JobContext
 from topologies.backup.job.protocol import BackupCheck, PruneDecision, Verification
 from topologies.backup.point_in_time.archive_repository import ArchiveRepository
-from topologies.backup.point_in_time.archiver import archive_repository
+from topologies.backup.point_in_time.archiver import STATE, archive_repository
 from topologies.backup.point_in_time.restore_plan import restorable
 from topologies.backup.repository.catalogue import BackupEntry, shard_file, tags_of
 from topologies.backup.repository.home import BEGUN
@@ -24,7 +24,7 @@ from topologies.backup.repository.stale_locks import remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect
 from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.next_steps import Remedy
+from topologies.next_steps import Remedy, as_message
 
 
 def verify(job: JobContext, request: protocol.Verify) -> Verification:
@@ -131,7 +131,7 @@ def _checks(job: JobContext, read_data: bool) -> Iterator[BackupCheck]:
         try:
             return BackupCheck(name, True, good), what()
         except ToolkitError as error:
-            return BackupCheck(name, False, str(error), hint), None
+            return BackupCheck(name, False, str(as_message(error).located(job.stack, ())), hint), None
 
     opened, entries = attempt("repository", job.own_entries, "it opens with this stack's password", "see docs/guide/backup.md")
     yield opened
@@ -180,6 +180,8 @@ def _archive(job: JobContext, arguments: tuple[str, ...]) -> BackupCheck:
         found = restorable(ArchiveRepository(repository, job.stack, job.owner).load().archives.values())
     except ToolkitError as error:
         return BackupCheck("archive", False, str(error), "seconds from before may be lost; the next rewrite begins a new base")
+    if not found and job.home.read(STATE).get("is_standby"):
+        return BackupCheck("archive", True, "its repository is sound, and stays empty until this standby is promoted")
     if not found:
         return BackupCheck("archive", False, "no second can be restored from it", hint)
     since, until = (datetime.fromtimestamp(second, UTC).isoformat() for second in found[-1])
