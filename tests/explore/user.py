@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from tests.explore.history import Advice, Ran, Recovered
 from tests.explore.judges import MOST_ADVISED
+from tests.live.docker_hosts import HOSTS
 from topologies.errors import ExitCode
 
 PAUSE_SECONDS = 3
@@ -24,9 +25,10 @@ class Status:
 
 
 def is_action(command: str, stacks: Collection[str]) -> bool:
-    """Whether a command changes something. Docker gets only commands that name a container or volume of the scenario."""
+    """Whether a command changes something. Docker gets only commands that name a container, volume or host of the scenario."""
     program, *words = shlex.split(command)
-    is_ours = program == "redis-topologies" or (program == "docker" and any(f"redis-{stack}-" in command for stack in stacks))
+    names = (*(f"redis-{stack}-" for stack in stacks), *(f"-H {host['docker']} swarm " for host in HOSTS.values()))
+    is_ours = program == "redis-topologies" or (program == "docker" and any(name in command for name in names))
     return is_ours and not ONLY_SHOW.intersection(words)
 
 

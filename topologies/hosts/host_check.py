@@ -18,6 +18,7 @@ from topologies.hosts.container import ROOT, ContainerDescription, run_container
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.hosts.swarm import DOWN, NOT_WITH_SWARM, settings_against_swarm
+from topologies.next_steps import Remedy
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.spec.fields.stack import HostSpec
 
@@ -33,7 +34,8 @@ CLOCK_SECONDS = 2.0
 class HostFacts:
     """Facts collected from one Docker host.
 
-    `problem` is why its engine is unreachable. `swarm` is the id of the swarm that it manages, `member` its node id there.
+    `problem` is why its engine is unreachable. `swarm` is the id of the swarm that it manages, `member` its node id there,
+    and `members` are the ids of all.
     `clock_seconds` is how far its clock is ahead of this machine's. `has_address`: it has the address given in the spec.
     `counts_as_down`: its swarm takes it for down. `blocked` lists the failed network probes by destination host.
     `against_swarm` lists its engine's settings that rule a swarm out.
@@ -46,6 +48,7 @@ class HostFacts:
     swarm: str = ""
     swarm_state: str = "inactive"
     lacks_leader: bool = False
+    members: frozenset[str] = frozenset()
     counts_as_down: bool = False
     against_swarm: tuple[str, ...] = ()
     memory_bytes: int = 0
@@ -75,6 +78,7 @@ def _read(name: str, host: HostSpec, image: str) -> HostFacts:
         info = client.info()
         clock_seconds = seconds_ahead(datetime.fromisoformat(info["SystemTime"]).timestamp(), asked, time.time())
         member, swarm = str((info.get("Swarm") or {}).get("NodeID") or ""), managed_swarm(info)
+        states = {one["ID"]: one["Status"]["State"] for one in client.api.nodes()} if swarm else {}
         return HostFacts(
             name,
             member=member,
@@ -82,7 +86,8 @@ def _read(name: str, host: HostSpec, image: str) -> HostFacts:
             swarm=swarm,
             swarm_state=str((info.get("Swarm") or {}).get("LocalNodeState") or "inactive"),
             lacks_leader=lacks_leader(info),
-            counts_as_down=bool(swarm) and client.api.inspect_node(member)["Status"]["State"] == DOWN,
+            members=frozenset(states),
+            counts_as_down=states.get(member) == DOWN,
             against_swarm=settings_against_swarm(info),
             memory_bytes=int(info["MemTotal"]),
             clock_seconds=clock_seconds,
@@ -144,7 +149,13 @@ def find_host_problems(facts: Sequence[HostFacts], plan: Plan) -> Iterator[HostP
     yield from _identities(answering, plan)
     yield from _firewalls(answering)
     swarms = {one.swarm for one in answering}
-    if any(one.lacks_leader for one in answering):
+    members = {member for one in answering for member in one.members}
+    if removed := [one.name for one in answering if one.lacks_leader and members and one.member not in members]:
+        for name in removed:
+            leave = Remedy.DOCKER(plan.spec.hosts[name].docker, "swarm", "leave", "--force").command()
+            remedy = f"to use it again, run `{leave}`, and then `{Remedy.JOIN_HOSTS(plan.stack).command()}`"
+            yield HostProblem(name, "the swarm has removed it, as `hosts forget` does", remedy)
+    elif any(one.lacks_leader for one in answering):
         yield HostProblem("", NO_LEADER, "start them, or open TCP 2377 between them")
     elif len(swarms) > 1 or "" in swarms:
         for one in answering:

@@ -10,7 +10,7 @@ from docker.errors import APIError
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.hosts.docker_client import clients_or_errors
 from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
-from topologies.next_steps import Remedy, by_hand
+from topologies.next_steps import Advice, Remedy, by_hand
 from topologies.progress import Report
 from topologies.spec.fields.stack import HostSpec
 from topologies.waiting import Wait, wait_until
@@ -64,14 +64,7 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
         raise CheckFailed(
             f"{listed} manage different swarms", Remedy.DOCKER(None, "swarm", "leave", "--force", when="on all of them but one")
         )
-    if any(map(lacks_leader, states.values())):
-        raise CheckFailed(f"{NO_LEADER}; start them, or open TCP 2377 between them")
-    for name, info in states.items():
-        if name not in swarms and info["Swarm"]["LocalNodeState"] != "inactive":
-            raise CheckFailed(
-                f"host {name} is in a swarm that it does not manage; promote it to a manager there",
-                Remedy.DOCKER(hosts[name].docker, "swarm", "leave", "--force", when="to take it out instead"),
-            )
+    _require_joinable(hosts, clients, states)
     name = first = next(iter(swarms), next(iter(clients)))
     try:
         if not swarms:
@@ -90,6 +83,35 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
     for member in outdated_members(clients[first].api.nodes(), {host.address for host in hosts.values()}):
         _remove(clients[first], member)
         report(f"the swarm has forgotten what {_address(member)} was before: the machine or its Docker data is another one now")
+
+
+def _require_joinable(hosts: Mapping[str, HostSpec], clients: Mapping[str, Any], states: Mapping[str, Any]) -> None:
+    """Raises CheckFailed unless each host manages a swarm that has a leader, or is in none."""
+    if removed := removed_hosts(clients, states):
+        raise CheckFailed(*rejoining(removed[0], hosts[removed[0]]), Remedy.JOIN_HOSTS(when="after that"))
+    if any(map(lacks_leader, states.values())):
+        raise CheckFailed(f"{NO_LEADER}; start them, or open TCP 2377 between them")
+    for name, info in states.items():
+        if not managed_swarm(info) and info["Swarm"]["LocalNodeState"] != "inactive":
+            raise CheckFailed(
+                f"host {name} is in a swarm that it does not manage; promote it to a manager there",
+                Remedy.DOCKER(hosts[name].docker, "swarm", "leave", "--force", when="to take it out instead"),
+            )
+
+
+def removed_hosts(clients: Mapping[str, Any], infos: Mapping[str, Mapping[str, Any]]) -> list[str]:
+    """The hosts that the swarm has removed, by `docker info` of each. Nobody tells them so: they only miss a leader."""
+    leaderless = {name: info["Swarm"]["NodeID"] for name, info in infos.items() if lacks_leader(info)}
+    manager = next((clients[name] for name, info in infos.items() if managed_swarm(info)), None)
+    if not leaderless or manager is None:
+        return []
+    members = {member["ID"] for member in manager.api.nodes()}
+    return [name for name, member in leaderless.items() if member not in members]
+
+
+def rejoining(name: str, host: HostSpec) -> tuple[str, Advice]:
+    """Why a removed host must leave the swarm before it can join again, and the command."""
+    return f"the swarm has removed host {name}, as `hosts forget` does", Remedy.DOCKER(host.docker, "swarm", "leave", "--force")
 
 
 def _join_failure(host: str, info: Mapping[str, Any], error: APIError) -> ToolkitError:

@@ -3,6 +3,7 @@ import pytest
 from tests.explore.history import Advice, Ran
 from tests.explore.judges import MOST_ADVISED
 from tests.explore.user import Status, follow_advice, is_action
+from tests.live.docker_hosts import HOSTS
 
 UP, REPAIR = Advice("redis-topologies up --stack shop"), Advice("redis-topologies repair --stack shop")
 TAKEOVER = Advice("redis-topologies switchover --stack shop --accept-loss", gives_up_data=True)
@@ -67,6 +68,8 @@ def test_a_busy_stack_is_asked_again_but_not_for_ever() -> None:
         ("redis-topologies status --stack shop", False),
         ("docker start redis-shop-node-1", True),
         ("docker system prune", False),
+        (f"docker -H {HOSTS['c']['docker']} swarm leave --force", True),
+        ("docker swarm leave --force", False),
     ],
 )
 def test_only_commands_that_change_the_stack_are_run(command, expected) -> None:

@@ -55,6 +55,12 @@ def test_each_fact_that_hinders_is_a_problem_of_its_own(fact: dict[str, object],
     assert found(fact) == [problem]
 
 
+def test_a_host_that_the_swarm_has_removed_is_not_taken_for_a_swarm_without_a_leader() -> None:
+    leaderless = {"swarm": "", "lacks_leader": True}
+    assert found(leaderless, {"members": {"member b", "member c"}}) == ["a: the swarm has removed it, as `hosts forget` does"]
+    assert found(leaderless, {"members": {"member a", "member b", "member c"}}) == [f": {NO_LEADER}"]
+
+
 def test_what_does_not_reach_a_wrong_address_is_no_second_problem() -> None:
     assert found({"has_address": False}, {"blocked": {"a": ("UDP 4789",)}}) == ["a: 10.0.0.1 is not an address of this machine"]
 

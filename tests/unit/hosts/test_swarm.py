@@ -7,7 +7,7 @@ import pytest
 
 from topologies.errors import CheckFailed, Unreachable
 from topologies.hosts import swarm
-from topologies.hosts.swarm import outdated_members, remove_host
+from topologies.hosts.swarm import outdated_members, remove_host, removed_hosts
 from topologies.spec.fields.stack import HostSpec
 
 
@@ -71,3 +71,13 @@ def test_a_lost_host_that_the_swarm_knows_by_another_address_is_not_taken_for_fo
 )
 def test_settings_that_rule_a_swarm_out_are_found(info, state, expected):
     assert swarm.settings_against_swarm({**info, "Swarm": {"LocalNodeState": state}}) == expected
+
+
+@pytest.mark.parametrize(("members", "removed"), [(["A"], ["c"]), (["A", "C"], [])])
+def test_a_host_without_a_leader_was_removed_if_the_others_do_not_list_it(members, removed):
+    infos = {
+        "a": {"Swarm": {"NodeID": "A", "ControlAvailable": True, "Cluster": {"ID": "s1"}}},
+        "c": {"Swarm": {"NodeID": "C", "ControlAvailable": True}},
+    }
+    manager = SimpleNamespace(api=SimpleNamespace(nodes=lambda: [{"ID": member} for member in members]))
+    assert removed_hosts({"a": manager}, infos) == removed

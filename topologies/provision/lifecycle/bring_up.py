@@ -25,6 +25,7 @@ from topologies.provision.lifecycle.update_hosts import (
     clean_newcomers,
     leave_out_silent_hosts,
     report_absent,
+    require_members,
 )
 from topologies.provision.lifecycle.update_progress import directions, run_update
 from topologies.pulumi_cli.failures import NoStack
@@ -70,6 +71,7 @@ def bring_up(
         _confirm_adoption(stack, former_owner, has_yes(options))
         state = recover(stack)
         require_same_machines(stack, state, spec.hosts)
+        require_members(stack, spec, state)
         clean_newcomers(stack, spec, state)
         engines = open_engines(stack, state)
         heal(stack.home, state, engines, _report)

@@ -20,6 +20,7 @@ from topologies.provision.lifecycle.update_hosts import (
     clean_newcomers,
     leave_out_silent_hosts,
     report_absent,
+    require_members,
 )
 from topologies.provision.lifecycle.update_progress import directions, run_with_pulumi_output
 from topologies.pulumi_cli.processes import end_orphaned_plugins
@@ -131,6 +132,7 @@ def _update(project: ProgramProject, owners: Mapping[str, str], arguments: Seque
         remove_unknown(engines, project.by_full_name(name), state, is_certain, keeps_data=True, owner=owner)
     states = {stack: parse_state(home.state, absent_hosts(home), stack.resource_prefix) for stack in on_hosts}
     for stack, spec in on_hosts.items():
+        require_members(stack, spec, states[stack])
         clean_newcomers(stack, spec, states[stack])
     heal(home, state, engines, _report)
     unapplied = [option for stack in on_hosts if stack.pinned_spec for option in program_options(stack, state.options)]

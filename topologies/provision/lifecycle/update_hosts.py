@@ -2,15 +2,32 @@
 
 from collections.abc import Sequence
 
-from topologies.errors import ExitCode, Unreachable
+from topologies.errors import CheckFailed, ExitCode, Unreachable
 from topologies.hosts.docker_client import clients_or_errors, docker_client
-from topologies.hosts.swarm import await_leader
+from topologies.hosts.swarm import await_leader, rejoining, removed_hosts
+from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.old_copies import delete_old_copies, require_no_old_copies
 from topologies.provision.lifecycle.recovery import StackState, remove_unknown
 from topologies.spec.fields.stack import Spec
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack.absent_hosts import absent_hosts, leave_out
 from topologies.stack.stack import Stack
+
+
+def require_members(stack: Stack, spec: Spec, state: StackState) -> None:
+    """Raises CheckFailed when a host still has nodes, but no place in the swarm, as after an interrupted `hosts forget`.
+
+    Its nodes can then neither start nor move.
+    """
+    names = sorted({host for host, _ in state.volumes} & (spec.hosts.keys() - absent_hosts(stack.home)))
+    clients = {name: docker_client(spec.hosts[name].docker) for name in names}
+    infos = {name: client.info() for name, client in clients.items()}
+    if removed := removed_hosts(clients, infos):
+        join = Remedy.JOIN_HOSTS(stack, when="after that", then="this command again")
+        raise CheckFailed(*rejoining(removed[0], spec.hosts[removed[0]]), join)
+    if outside := [name for name, info in infos.items() if info["Swarm"]["LocalNodeState"] == "inactive"]:
+        reason = f"host {' and '.join(outside)} has nodes of stack {stack}, but is in no swarm"
+        raise CheckFailed(reason, Remedy.JOIN_HOSTS(stack, then="this command again"))
 
 
 def clean_newcomers(stack: Stack, spec: Spec, state: StackState) -> None:
