@@ -22,8 +22,11 @@ class Finding:
 
 @dataclass(frozen=True)
 class Advice:
+    """With `is_sequel`, it is the next step after the advice before it, and no alternative."""
+
     command: str
     gives_up_data: bool = False
+    is_sequel: bool = False
 
 
 @dataclass(frozen=True)

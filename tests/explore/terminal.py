@@ -20,7 +20,7 @@ from tests.explore.sites import PROGRAM, Sites
 from tests.live.harness import engine
 
 HANG_SECONDS = 300
-OLDER_CONSENTS = re.compile(r"--(force|takeover|replace)\b")
+OLDER_CONSENTS = re.compile(r"(?<!swarm leave )--(force|takeover|replace)\b")
 
 
 @dataclass(frozen=True)
@@ -41,7 +41,8 @@ def read_advice(output: str, errors: str) -> tuple[Advice, ...]:
     documents = [document for text in (errors.strip().rpartition("\n")[2], output) if (document := json_object(text))]
     for document in documents:
         if "advice" in document:
-            return tuple(Advice(step["command"], step["gives_up_data"]) for step in document["advice"])
+            steps = document["advice"]
+            return tuple(Advice(step["command"], step["gives_up_data"], step.get("when") == "after that") for step in steps)
     remedies = [problem["remedy"] for document in documents for problem in document.get("problems", ())]
     steps = commands_in(*([*remedies, errors] if documents else [errors, output]))
     return tuple(sorted((Advice(step, gives_up_data(step)) for step in steps), key=lambda one: one.gives_up_data))

@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 
 from tests.explore.history import Advice, Ran, Recovered
 from tests.explore.judges import MOST_ADVISED
@@ -61,7 +62,8 @@ def follow_advice(
             tried = {attempt: True for attempt in tried if tried[attempt]}
         if ran.code != ExitCode.BUSY:
             tried[status.kinds, advice.command] = has_succeeded
-        of_refusal = ran.advice
+        later = of_refusal[of_refusal.index(advice) + 1 :] if has_succeeded and advice in of_refusal else ()
+        of_refusal = (*takewhile(lambda one: one.is_sequel, later), *ran.advice)
     return Recovered(look().problems)
 
 

@@ -45,6 +45,18 @@ def test_a_refused_command_is_tried_again_after_the_one_that_it_advised() -> Non
     assert play(before, reactions) == ((), [UP, REPAIR, UP])
 
 
+def test_all_steps_of_a_refusal_are_taken_before_the_refused_command_runs_again() -> None:
+    join = Advice("redis-topologies hosts join --stack shop", is_sequel=True)
+    before, after = trouble("down", UP), Status(("still down",), frozenset({"down"}), (UP,))
+    reactions = {
+        (before, UP): (10, (REPAIR, join), before),
+        (before, REPAIR): (0, (), before),
+        (before, join): (0, (), after),
+        (after, UP): (0, (), OK),
+    }
+    assert play(before, reactions) == ((), [UP, REPAIR, join, UP])
+
+
 def test_a_circle_ends() -> None:
     down = trouble("down", UP)
     assert play(down, {(down, UP): (10, (REPAIR,), down), (down, REPAIR): (10, (UP,), down)}) == (("down",), [UP, REPAIR])
