@@ -121,7 +121,8 @@ def _rotate(stack: Stack, observation: Observation, begin: Begin, awaited: What 
         rotate(stack, begin, _report, wait=awaited is not None, waits_for_authority=awaited == "ca")
     except ToolkitError as error:
         if is_unfinished(stack.rotations(), stack.access().inventory):
-            error.add(". The rotation is not finished, and nobody is locked out", by_hand("after that, run this command again"))
+            again = by_hand("when the cause is solved, run this command again")
+            error.add(". The rotation is not finished, and nobody is locked out", again)
         raise
     except KeyboardInterrupt:
         _report("interrupted; nobody is locked out, and the same command, or --if-due, continues")

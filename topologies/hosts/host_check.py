@@ -35,7 +35,7 @@ class HostFacts:
     """Facts collected from one Docker host.
 
     `problem` is why its engine is unreachable. `swarm` is the id of the swarm that it manages, `member` its node id there,
-    and `members` are the ids of all.
+    and `members` are the node ids of all hosts in it.
     `clock_seconds` is how far its clock is ahead of this machine's. `has_address`: it has the address given in the spec.
     `counts_as_down`: its swarm takes it for down. `blocked` lists the failed network probes by destination host.
     `against_swarm` lists its engine's settings that rule a swarm out.
