@@ -80,7 +80,7 @@ def test_a_busy_stack_is_asked_again_but_not_for_ever() -> None:
         ("redis-topologies status --stack shop", False),
         ("docker start redis-shop-node-1", True),
         ("docker system prune", False),
-        (f"docker -H {HOSTS['c']['docker']} swarm leave --force", True),
+        pytest.param(f"docker -H {HOSTS['c']['docker']} swarm leave --force", True, id="a host of this worker"),
         ("docker swarm leave --force", False),
     ],
 )
