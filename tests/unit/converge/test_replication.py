@@ -111,7 +111,7 @@ def test_two_primaries_with_data_are_refused_with_both_named() -> None:
     message = str(caught.value)
     first, second = (f"at {node.address} {node.port}" for node in REPLICATION.data_nodes[:2])
     assert f"node-1 (10 keys, offset 100, 2 replicas) {first}; node-2 (7 keys, offset 70, 0 replicas) {second}" in message
-    assert "nothing was changed" in message
+    assert "no role was changed" in message
 
 
 def came_back(state: NodeState) -> NodeState:
