@@ -25,7 +25,7 @@ def test_the_same_device_on_another_host_is_another_disk():
     [
         ("ok", "Library not found", ""),
         ("ok", "NOREPLICAS Not enough good replicas to write.", "NOREPLICAS Not enough good replicas to write."),
-        ("fail", "Library not found", "it takes the cluster to be down"),
+        ("fail", "Library not found", "it reports cluster_state:fail"),
     ],
 )
 def test_a_primary_of_a_cluster_that_is_down_refuses_keys_although_it_accepts_the_probe(state, reply, refusal):

@@ -65,7 +65,7 @@ def stream(
 ) -> CopyPosition:
     """Copy all keys that were not copied yet. Raises TargetMoved after a failover; call it again with the new primaries.
 
-    `progress` is told of keys when they are sent, and `confirmed` is called whenever the targets have a whole batch.
+    `progress` counts keys when they are sent. `confirmed` is called each time the targets have acknowledged a batch.
     """
     notes = CopyNotes(session)
     position = CopyPosition(**(notes.read("position") or {}))

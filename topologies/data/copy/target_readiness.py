@@ -47,9 +47,9 @@ def require_writable(access: Access, shards: TargetShards) -> None:
 
 
 def refusal_of(link: Link, is_cluster: bool) -> str:
-    """Why a primary would refuse a key, or nothing. A cluster that is down refuses only commands with keys, so not the probe."""
+    """Why a primary would refuse a key, or nothing. A cluster that is down still accepts the probe, which has no key."""
     if is_cluster and info_fields(str(link.ask("CLUSTER", "INFO")))["cluster_state"] != "ok":
-        return "it takes the cluster to be down"
+        return "it reports cluster_state:fail"
     (reply,) = link.ask_all([WRITE_PROBE])
     return str(reply) if isinstance(reply, Refused) and PROBE_ACCEPTED not in str(reply) else ""
 
