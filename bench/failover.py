@@ -1,4 +1,4 @@
-"""Time without writes, and lost writes, when only the process of a primary dies; next to plain servers."""
+"""Time without writes, and lost writes, when a primary crashes or is lost; next to plain servers."""
 
 import itertools
 import statistics
@@ -38,6 +38,9 @@ WRITE_PAUSE_SECONDS, RETRY_SECONDS = 0.001, 0.02
 WAIT_SECONDS = 600
 KILL, SEGFAULT, ASSERTION = "SIGKILL", "SIGSEGV", "failed assertion"
 """After the last two a server still reports the bug, and may test its memory and write a core dump."""
+LOST = "lost container"
+TIMEOUT_SECONDS = (5, 1)
+"""After which a silent primary counts as down: the default, and a short one."""
 
 
 @dataclass(frozen=True)
@@ -97,6 +100,26 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
     return rows
 
 
+def compare_lost(rounds: int) -> list[Comparison]:
+    """Kill the container of a primary, and start it again only after writes have resumed."""
+    rows = []
+    for topology, timeout in itertools.product(TARGET_SECONDS, TIMEOUT_SECONDS):
+        setting = {"cluster": "node_timeout_seconds", "sentinel": "down_after_seconds"}[topology]
+        fields = {"topology": topology, "engine": {"version": "8.8"}, topology: {setting: timeout}}
+        with our_stack(fields) as ours, plain_servers(fields) as plain:
+            losses = [(_lose(ours), _lose(plain)) for _ in _paced(rounds)]
+        our_losses, plain_losses = zip(*losses, strict=True)
+        rows += _rows(f"{topology}, lost primary, timeout of {timeout} s", our_losses, plain_losses)
+    return rows
+
+
+def _lose(target: Target) -> Crash:
+    crash = _crash(target, LOST)
+    docker("start", *target.containers.values())
+    _await_replicas(target)
+    return crash
+
+
 def _measure(fields: Mapping[str, Any], rounds: int, scale: float) -> dict[tuple[str, str], dict[str, list[Crash]]]:
     """Return the crashes by topology and side, and then by the amount of data."""
     with ExitStack() as held:
@@ -127,7 +150,7 @@ def _paced(rounds: int) -> Iterator[None]:
         yield
 
 
-def _rows(name: str, ours: Sequence[Crash], plain: Sequence[Crash], target: float) -> list[Comparison]:
+def _rows(name: str, ours: Sequence[Crash], plain: Sequence[Crash], target: float | None = None) -> list[Comparison]:
     clients = dict(zip(("ours", "ours through the endpoint"), zip(*ours, strict=True), strict=False))
     everyone = clients | {"plain": tuple(crash[0] for crash in plain)}
     seconds = {client: tuple(outage.seconds for outage in outages) for client, outages in everyone.items()}
@@ -162,6 +185,8 @@ def _end_primary(target: Target, cause: str) -> None:
     if cause == ASSERTION:
         with suppress(RedisError), target.connect(address) as client:
             client.execute_command("DEBUG", "ASSERT")
+    elif cause == LOST:
+        docker("kill", target.containers[address])
     else:
         docker("exec", target.containers[address], "sh", "-c", f"kill -{cause[3:]} $({FIND_SERVER})", check=False)
 

@@ -53,6 +53,7 @@ COMPARISONS: dict[str, Callable[[int], list[Comparison]]] = {
     "drill": drill_overhead.compare,
     "tls": encryption.compare,
     "sandbox": sandboxes.compare,
+    "lost": failover.compare_lost,
     "endpoint": endpoint.compare,
     "after-switchover": endpoint.compare_after_switchover,
     "url": printed_url.compare,
