@@ -85,10 +85,10 @@ test-full: ## Everything: all engines, repetitions, kills at random instants. PA
 	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --part "$${PART:-1/1}" $$ARGS; \
 		if [[ "$${PART:-1/1}" = 1/* ]]; then pytest -q $(RESTART); fi
 
-test-release: ## The condition of a release: make test, every drill, the main path of every command; continues after a stop
+test-release: ## What a release needs besides make test: every drill, alert and command; continues after a stop
 	@$(SETUP) all; $(ENV); exec python -m tests.release.run
 
-test-rotation: ## One step of make test-release, chosen by the commit
+test-rotation: ## One of the slower tests, chosen by the commit
 	@$(SETUP) all; $(ENV); python -m tests.release.run --rotation $$ARGS
 
 soak: ## Random drills, changes, backups and restores on one throw-away stack, until something is wrong: HOURS= SEED= [SPEC=]

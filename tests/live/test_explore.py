@@ -14,11 +14,11 @@ from tests.live.harness import ROOT
 from tests.release.run import git
 
 SAVED = sorted((ROOT / "tests/explore/saved").glob("*.yaml"))
-FOR_A_RELEASE = {
+FOR_A_RELEASE = {"primary-is-lost-while-a-shard-leaves"}
+IN_ROTATION = {
     "emptied-while-down",
     "everything-is-lost-before-a-shard-leaves",
     "killed-in-a-replacement",
-    "primary-is-lost-while-a-shard-leaves",
     "promoted-site-is-lost-at-once",
     "sentinels-join-while-nodes-change",
     "switchover-is-killed-between-its-steps",
@@ -32,8 +32,8 @@ pytestmark = [pytest.mark.full, pytest.mark.separate(seconds=70)]
 
 
 def with_marks(file: Path):
-    marks = [pytest.mark.release] * (file.stem in FOR_A_RELEASE) + [pytest.mark.timed] * (file.stem in ABOUT_TIME)
-    return pytest.param(file, marks=marks, id=file.stem)
+    groups = ((pytest.mark.release, FOR_A_RELEASE), (pytest.mark.rotation, IN_ROTATION), (pytest.mark.timed, ABOUT_TIME))
+    return pytest.param(file, marks=[mark for mark, names in groups if file.stem in names], id=file.stem)
 
 
 def assert_nothing_is_found(scenario: Scenario, folder: Path, judges_time: bool = False) -> None:
@@ -52,7 +52,6 @@ def test_a_saved_scenario(file: Path, tmp_path: Path) -> None:
     assert_nothing_is_found(Scenario.read(file.read_text()), tmp_path, judges_time=file.stem in ABOUT_TIME)
 
 
-@pytest.mark.release
 @pytest.mark.parametrize("number", range(1, CHOSEN + 1))
 def test_a_scenario_that_the_commit_chooses(number: int, tmp_path: Path) -> None:
     seed = int(git("rev-parse", "HEAD")[:6], 16)

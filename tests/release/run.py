@@ -19,10 +19,8 @@ from itertools import groupby
 from pathlib import Path
 
 from tests.release.results import FAILED, NOT_RUN, PASSED, Results
-from tests.release.steps import MAKE_TEST, ROOT, WORKERS, Step, marked_steps, run_step
+from tests.release.steps import ROOT, WORKERS, Step, marked_steps, run_step
 from topologies.errors import ExitCode
-
-NEW_SCENARIOS = "test_a_scenario_that_the_commit_chooses"
 
 
 def git(*arguments: str) -> str:
@@ -80,7 +78,7 @@ def run_release(commit: str) -> ExitCode:
     except BlockingIOError:
         print("the suite is running in this checkout already; wait for it, or stop it with Ctrl-C", file=sys.stderr)
         return ExitCode.BUSY
-    steps = [MAKE_TEST, *sorted(marked_steps(), key=lambda step: step.is_alone)]
+    steps = sorted(marked_steps("release"), key=lambda step: step.is_alone)
     signal.signal(signal.SIGINT, lambda *_: interrupted.set())  # the steps get it too, and remove their stacks
     print(f"{len(steps)} steps on commit {commit[:12]}; their logs are in {folder}", flush=True)
     code = run_suite(steps, folder, lambda: interrupted.is_set() or not is_at(commit))
@@ -91,11 +89,8 @@ def run_release(commit: str) -> ExitCode:
 
 
 def run_rotation(commit: str, options: Sequence[str]) -> int:
-    """CI's machines are shared, so steps that judge time stay out.
-
-    New scenarios of the search stay out too, because a fault that they find has nothing to do with the commit.
-    """
-    steps = [step for step in marked_steps() if not step.is_alone and NEW_SCENARIOS not in step.name]
+    """CI's machines are shared, so steps that judge time stay out."""
+    steps = [step for step in marked_steps("release or rotation") if not step.is_alone]
     step = steps[int(commit, 16) % len(steps)]
     print(f"this commit chooses {step.name}", flush=True)
     return subprocess.run(

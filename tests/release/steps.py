@@ -1,4 +1,4 @@
-"""The steps of the release suite: `make test`, and each group of the tests that are marked `release`."""
+"""The steps of the release suite and of the rotation: one for each group of marked tests."""
 
 import os
 import re
@@ -21,7 +21,7 @@ WORKERS = 2
 
 @dataclass(frozen=True)
 class Step:
-    """Tests that share a stack, and so are continued from the first. Without `tests`, the name is a command."""
+    """Tests that share a stack, and so are continued from the first."""
 
     name: str
     tests: tuple[str, ...] = ()
@@ -30,9 +30,6 @@ class Step:
 
     def log(self, folder: Path) -> Path:
         return folder / (re.sub(r"\W+", "-", self.name).strip("-") + ".log")
-
-
-MAKE_TEST = Step("make test")
 
 
 class _Collector:
@@ -48,11 +45,11 @@ def _has_marker(items: list[pytest.Item], marker: str) -> bool:
     return any(item.get_closest_marker(marker) for item in items)
 
 
-def marked_steps() -> list[Step]:
+def marked_steps(markers: str) -> list[Step]:
     """The longest first, so that both workers end at about the same time."""
     collector = _Collector()
     folders = [str(ROOT / "tests" / name) for name in ("live", "drills")]
-    if pytest.main(["--collect-only", "-qq", "--full", "-m", "release", *folders], [collector]) != pytest.ExitCode.OK:
+    if pytest.main(["--collect-only", "-qq", "--full", "-m", markers, *folders], [collector]) != pytest.ExitCode.OK:
         raise SystemExit("the tests of the release suite cannot be collected; see above")
     return [
         Step(name, tuple(item.nodeid for item in items), _has_marker(items, "timed"), _has_marker(items, "monitored"))
@@ -64,12 +61,10 @@ def run_step(step: Step, folder: Path, worker: int = 0) -> Result:
     log, began = step.log(folder), time.monotonic()
     report = log.with_suffix(".xml")
     report.unlink(missing_ok=True)
+    command = [sys.executable, "-m", "pytest", "-v", "--full", "--durations=10", f"--junitxml={report}", *step.tests]
     # These could choose among the tests.
     env = {name: value for name, value in os.environ.items() if name not in ("ARGS", "MAKEFLAGS", "PYTEST_ADDOPTS")}
-    command = step.name.split()
-    if step.tests:
-        command = [sys.executable, "-m", "pytest", "-v", "--full", "--durations=10", f"--junitxml={report}", *step.tests]
-        env |= {"PYTEST_XDIST_WORKER": f"gw{worker}", "PYTEST_XDIST_WORKER_COUNT": str(WORKERS)}  # keeps their subnets apart
+    env |= {"PYTEST_XDIST_WORKER": f"gw{worker}", "PYTEST_XDIST_WORKER_COUNT": str(WORKERS)}  # keeps their subnets apart
     with log.open("w") as output:
         done = subprocess.run(command, cwd=ROOT, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False)
     return Result(outcome_of(done.returncode, len(step.tests), report), time.monotonic() - began)

@@ -12,7 +12,7 @@ from topologies.converge.converge import converge
 from topologies.health.observation import observe
 from topologies.servers.node_connections import Link
 
-pytestmark = pytest.mark.release
+pytestmark = pytest.mark.rotation
 
 
 def test_the_primary_takes_a_higher_epoch(tmp_path):

@@ -37,7 +37,7 @@ def current_writer(endpoint):
     return re.findall(r"writes (?:wait|go to (\S+))", endpoint.logs().decode())[-1]
 
 
-@pytest.mark.release
+@pytest.mark.rotation
 def test_only_requests_whose_client_still_waits_are_run():
     with sandbox("replication", replicas=1, endpoint={"wait_seconds": SECONDS}) as stack, ExitStack() as held:
         endpoint = engine().containers.get(stack.access.inventory.endpoints[0].container)

@@ -116,9 +116,9 @@ def live_on(stack: Stack, server, folder: Path) -> None:
 
 
 def as_parameter(server):
-    """The release suite has the oldest version of Redis, and the newest one of Redis and of Valkey."""
-    family = [other for other in TESTED if other.name == server.name]
-    marks = [pytest.mark.release] if server in (TESTED[0], family[-1]) else []
+    """The release suite has the oldest Redis and the newest Valkey. Most of its other steps run on the newest Redis."""
+    newest_valkey = [other for other in TESTED if other.name == "valkey"][-1]
+    marks = [pytest.mark.release] if server in (TESTED[0], newest_valkey) else []
     return pytest.param(server, id=f"{server.name}-{server.version}", marks=marks)
 
 

@@ -23,7 +23,7 @@ docker.Volume("data", name=pulumi.get_stack(), opts=pulumi.ResourceOptions(provi
 """
 
 
-@pytest.mark.release
+@pytest.mark.rotation
 def test_it_starts_without_them_and_replaces_nothing_of_an_earlier_release(tmp_path):
     real = Path(os.environ["PULUMI_HOME"], "plugins", f"resource-docker-v{plugin_version()}", PLUGIN)
     (tmp_path / PLUGIN).write_text(f'#!/bin/sh\n[ -z "$DOCKER_CERT_PATH" ] && exec {shlex.quote(str(real))} "$@"\n')

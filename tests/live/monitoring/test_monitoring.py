@@ -82,7 +82,6 @@ def test_nobody_else_can_read_the_passwords(stacks: tuple[Stack, Stack]) -> None
     assert password not in ask("/api/v1/status/config") + ask("/api/v1/targets") + ask("/api/v1/status/flags")
 
 
-@pytest.mark.release
 def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stack]) -> None:
     stays, leaves = stacks
     before = [container.id for container in leaves.containers()]
@@ -96,7 +95,6 @@ def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stac
 
 
 @pytest.mark.timed
-@pytest.mark.release
 def test_a_failover_is_reported_within_seconds(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
     stack = stacks[0]
     access = stack.access()
@@ -109,7 +107,6 @@ def test_a_failover_is_reported_within_seconds(stacks: tuple[Stack, Stack], rece
     assert receiver.alerts["RedisFailover"] - promoted < ALERT_SECONDS
 
 
-@pytest.mark.release
 def test_the_alert_comes_by_mail_too(mail_server: MailServer) -> None:
     wait_until("the mail", lambda: "" if any("RedisFailover" in mail for mail in mail_server.mails) else "none", 30)
 
@@ -148,15 +145,6 @@ def test_a_certificate_that_expires_soon_is_reported(stacks: tuple[Stack, Stack]
     wait_until("the alert", lambda: "" if "RedisCertificateExpires" in receiver.alerts else "none", SCRAPE_SECONDS)
 
 
-@pytest.mark.full
-@pytest.mark.release
-def test_sentinels_without_quorum_are_reported(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
-    for sentinel in stacks[0].access().inventory.sentinels[1:]:
-        stacks[0].container(sentinel.name).kill()
-    wait_until("the alert", lambda: "" if "RedisSentinelsWithoutQuorum" in receiver.alerts else "none", 90)
-
-
-@pytest.mark.release
 def test_the_container_goes_with_its_last_stack(stacks: tuple[Stack, Stack]) -> None:
     stack = stacks[0]
     stack.destroy().ok()

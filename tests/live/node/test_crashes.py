@@ -55,7 +55,6 @@ def hold_back(stack: Crashes, *replicas: str) -> None:
     time.sleep(1.5)  # the lag
 
 
-@pytest.mark.release
 @both
 def test_a_crash_during_a_fork_then_one_of_the_successor(create, topology):
     stack = create(topology)

@@ -21,7 +21,7 @@ ENGINES = {"own": lambda: company_engine([], [IMAGE]), "newer": lambda: other_en
 
 
 @pytest.fixture(
-    scope="module", params=[pytest.param("own", marks=pytest.mark.release), pytest.param("newer", marks=pytest.mark.full)]
+    scope="module", params=[pytest.param("own", marks=pytest.mark.rotation), pytest.param("newer", marks=pytest.mark.full)]
 )
 def shop(request, installation):
     """A user with a cluster, and the client of its engine. The end of the engine removes the stack."""

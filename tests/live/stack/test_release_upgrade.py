@@ -62,7 +62,9 @@ def objects(stack: str) -> dict[str, Any]:
     return {**nodes, **volumes, **networks}
 
 
-@pytest.mark.parametrize(("version", "topology"), cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel")))
+@pytest.mark.parametrize(
+    ("version", "topology"), cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster"))
+)
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
 ) -> None:
