@@ -1,6 +1,7 @@
 """Options, markers and hooks shared by all tests."""
 
 import errno
+import functools
 import inspect
 import os
 import signal
@@ -117,6 +118,7 @@ def errors_keep_their_advice(monkeypatch: pytest.MonkeyPatch) -> Generator[None,
     """Fail a test in which the product makes an error whose text has a command that `--json` would not list."""
     create, dropped = ToolkitError.__init__, []
 
+    @functools.wraps(create)  # the test of the public surface reads its signature
     def create_and_compare(error: ToolkitError, *parts: Any) -> None:
         create(error, *parts)
         listed = {step.command() for step in error.advice}
