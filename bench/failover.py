@@ -19,7 +19,8 @@ from topologies.drills.faults.process import FIND_SERVER
 from topologies.waiting import wait_until
 
 ENGINES = (("redis", "8.8"), ("valkey", "9.1"))
-SIDES: dict[str, Callable[[Mapping[str, Any]], AbstractContextManager[Target]]] = {"ours": our_stack, "plain": plain_servers}
+SIDES: dict[str, Callable[[Mapping[str, Any]], AbstractContextManager[Target]]] = {"plain": plain_servers, "ours": our_stack}
+"""Plain servers start first: their subnets are fixed, and ours takes a free one."""
 TARGET_SECONDS = {"cluster": 0.5, "sentinel": 1.0}
 MORE_WITH_DATA_SECONDS = 0.5
 CRASHES = 10
@@ -92,7 +93,7 @@ def compare(rounds: int, scale: float) -> list[Comparison]:
         fields["parameters"] = {"enable-debug-command": "yes"}
         crashes = _measure(fields, rounds, scale)
         for topology, seconds in TARGET_SECONDS.items():
-            ours, plain = (crashes[topology, side] for side in SIDES)
+            plain, ours = (crashes[topology, side] for side in SIDES)
             with_data = round(statistics.median(crash[0].seconds for crash in ours[TINY]) + MORE_WITH_DATA_SECONDS, 2)
             for data in ours:
                 target = seconds if data == TINY else with_data
@@ -106,7 +107,7 @@ def compare_lost(rounds: int) -> list[Comparison]:
     for topology, timeout in itertools.product(TARGET_SECONDS, TIMEOUT_SECONDS):
         setting = {"cluster": "node_timeout_seconds", "sentinel": "down_after_seconds"}[topology]
         fields = {"topology": topology, "engine": {"version": "8.8"}, topology: {setting: timeout}}
-        with our_stack(fields) as ours, plain_servers(fields) as plain:
+        with plain_servers(fields) as plain, our_stack(fields) as ours:
             losses = [(_lose(ours), _lose(plain)) for _ in _paced(rounds)]
         our_losses, plain_losses = zip(*losses, strict=True)
         rows += _rows(f"{topology}, lost primary, timeout of {timeout} s", our_losses, plain_losses)
@@ -123,7 +124,7 @@ def _lose(target: Target) -> Crash:
 def _measure(fields: Mapping[str, Any], rounds: int, scale: float) -> dict[tuple[str, str], dict[str, list[Crash]]]:
     """Return the crashes by topology and side, and then by the amount of data."""
     with ExitStack() as held:
-        lives = {(topology, side): held.enter_context(ExitStack()) for topology in TARGET_SECONDS for side in SIDES}
+        lives = {(topology, side): held.enter_context(ExitStack()) for side in SIDES for topology in TARGET_SECONDS}
         targets = {case: life.enter_context(SIDES[case[1]]({"topology": case[0], **fields})) for case, life in lives.items()}
         crashes: dict[tuple[str, str], dict[str, list[Crash]]] = {case: {TINY: []} for case in targets}
         for _ in _paced(max(rounds, CRASHES)):
