@@ -20,7 +20,7 @@ def compare(rounds: int) -> list[Comparison]:
     """Two equal stacks run on the same hosts, and differ only in how their specs reach them."""
     with ExitStack() as held:
         folder = Path(held.enter_context(tempfile.TemporaryDirectory()))
-        machines = held.enter_context(three_hosts(folder / "hosts"))
+        machines = held.enter_context(three_hosts())
         environment = machines.environment | SshServers(machines, folder / "ssh").environment()
         stacks = []
         for hosts in (SSH_HOSTS, HOSTS):

@@ -24,10 +24,10 @@ class Drills:
 
     @pytest.fixture(scope="class")
     @classmethod
-    def machines(cls, tmp_path_factory):
+    def machines(cls):
         with ExitStack() as held:
             hosts = cls.place.spec.get("hosts")
-            yield hosts and held.enter_context(three_hosts(tmp_path_factory.mktemp("hosts"), len(hosts)))
+            yield hosts and held.enter_context(three_hosts(len(hosts)))
 
     @pytest.fixture(scope="class")
     @classmethod

@@ -59,5 +59,5 @@ def started_hosts() -> Iterator[Hosts]:
     """The workers of a search share one set of addresses, so they take turns."""
     with Path(tempfile.gettempdir(), f"explore-hosts-{ENVIRONMENT}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        with three_hosts(Path(tempfile.mkdtemp(prefix="hosts-"))) as machines:
+        with three_hosts() as machines:
             yield Hosts(machines)

@@ -83,9 +83,9 @@ def instants(pytestconfig: pytest.Config, chance: random.Random) -> list[float]:
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+def machines() -> Iterator[Machines]:
     """Three Docker hosts without a swarm; no other environment of the same number may be on this machine."""
-    with three_hosts(tmp_path_factory.mktemp("hosts")) as found:
+    with three_hosts() as found:
         yield found
 
 

@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
+import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -114,10 +115,11 @@ def _run(*command: str) -> None:
 
 
 @contextmanager
-def three_hosts(folder: Path, count: int = len(HOSTS), docker_28: str = "") -> Iterator[Machines]:
+def three_hosts(count: int = len(HOSTS), docker_28: str = "") -> Iterator[Machines]:
     """Start `count` Docker hosts without a swarm. Skips the test without root or the necessary programs."""
     if os.geteuid() != 0 or not all(map(shutil.which, ("dockerd", "ip", "iptables", "nsenter", "openssl"))):
         pytest.skip("network namespaces and engines of their own need root, dockerd, ip, iptables, nsenter and openssl")
+    folder = Path(tempfile.mkdtemp(prefix="hosts-"))  # pytest's folders can be too long for the engines' sockets
     found = Machines(folder, count, docker_28)
     try:
         found.tell("up")

@@ -190,7 +190,7 @@ def load_images(machines: Machines, host: str, spec: Mapping, *others: str) -> N
 def declared_sites(folder: Path, source: Mapping, standby: Mapping, *images: str) -> Iterator[Sites]:
     """Neither is up yet. They are removed with their hosts."""
     specs = dict.fromkeys(source.get("hosts", "a"), source) | {"b": standby}
-    with three_hosts(folder / "hosts", len(specs)) as machines:
+    with three_hosts(len(specs)) as machines:
 
         def stack(name: str, host: str) -> Stack:
             env = {**machines.environment, "DOCKER_HOST": FOUR_HOSTS[host]["docker"], "XDG_STATE_HOME": str(folder / "user")}

@@ -18,8 +18,8 @@ IMAGES = {"redis-8.0": "redis-topologies/node:redis-8.0", "client": "redis-topol
 
 
 @pytest.fixture
-def remote(tmp_path, tmp_path_factory):
-    with three_hosts(tmp_path_factory.mktemp("hosts"), 1) as machines:  # tmp_path is too long for the engine's sockets
+def remote(tmp_path):
+    with three_hosts(1) as machines:
         for name in IMAGES:
             build_image(name)
         archive = tmp_path / "images.tar"

@@ -46,7 +46,7 @@ class TestHosts:
     @pytest.fixture(scope="class")
     @classmethod
     def servers(cls, tmp_path_factory):
-        with three_hosts(tmp_path_factory.mktemp("hosts"), docker_28="c") as machines, machines.far_away("abc", 1):
+        with three_hosts(docker_28="c") as machines, machines.far_away("abc", 1):
             assert round_trip_milliseconds() >= 2
             yield SshServers(machines, tmp_path_factory.mktemp("ssh"))
 

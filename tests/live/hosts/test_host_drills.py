@@ -22,8 +22,8 @@ pytestmark = [pytest.mark.full, pytest.mark.timed]
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
-    with three_hosts(tmp_path_factory.mktemp("hosts"), len(FOUR_HOSTS)) as found:
+def machines() -> Iterator[Machines]:
+    with three_hosts(len(FOUR_HOSTS)) as found:
         yield found
 
 

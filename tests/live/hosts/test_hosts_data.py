@@ -32,9 +32,9 @@ pytestmark = [pytest.mark.full, pytest.mark.monitored]
 
 
 @pytest.fixture(scope="module")
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+def machines() -> Iterator[Machines]:
     build_image("monitoring")
-    with three_hosts(tmp_path_factory.mktemp("hosts")) as found:
+    with three_hosts() as found:
         yield found
 
 

@@ -53,8 +53,8 @@ PING = "docker_client(ENGINE).ping()"
 
 
 @pytest.fixture(scope="module")
-def servers(installation, tmp_path_factory):
-    with three_hosts(tmp_path_factory.mktemp("hosts"), 2) as machines:
+def servers(installation):
+    with three_hosts(2) as machines:
         load_images(machines, "a", {"engine": {"version": "8.0"}})
         box = ("--name=box", "--init", "--restart=always", "--entrypoint=sleep", "redis-topologies/node:redis-8.0", "infinity")
         machines.docker("a", "run", "--detach", *box)

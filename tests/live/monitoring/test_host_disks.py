@@ -18,9 +18,9 @@ ALERT_SECONDS = 120
 
 
 @pytest.fixture
-def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+def machines() -> Iterator[Machines]:
     build_image("monitoring")
-    with three_hosts(tmp_path_factory.mktemp("hosts")) as found:
+    with three_hosts() as found:
         yield found
 
 

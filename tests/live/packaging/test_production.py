@@ -30,8 +30,8 @@ def spec_of_page(rest, webhook, folder):
 
 
 @pytest.fixture
-def servers(installation, tmp_path):
-    with three_hosts(tmp_path / "hosts", docker_28="abc") as machines:
+def servers(installation):
+    with three_hosts(docker_28="abc") as machines:
         assert machines.docker("c", "version", "--format={{.Server.Version}}") >= "28"
         found = SshServers(machines, installation / fresh_name("ssh"))
         found.restart("DisableForwarding yes")
