@@ -181,6 +181,13 @@ def test_a_primary_that_loads_for_long_is_reported(stack: Stack, link: Link, rec
 
 
 @pytest.mark.release
+def test_a_certificate_that_expires_soon_is_reported(stack: Stack, link: Link, receiver: WebServer) -> None:
+    show_old_certificate(stack, link, timedelta(days=2))
+    link.ask("CLIENT", "KILL", "USER", "monitor")  # its next connection sees the certificate
+    await_alerts(receiver, "RedisCertificateExpires")
+
+
+@pytest.mark.release
 def test_an_expired_certificate_hides_no_alert(stack: Stack, link: Link, receiver: WebServer) -> None:
     show_old_certificate(stack, link, timedelta(days=-1))
     link.ask("CONFIG", "SET", "maxmemory", 1)

@@ -6,7 +6,6 @@ import shutil
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
-from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -14,7 +13,7 @@ import pytest
 from tests.live.faults import roles
 from tests.live.harness import Stack, build_image, engine, throw_away_stack
 from tests.live.lifecycle import UP_SECONDS
-from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes, page_in_browser, query, show_old_certificate
+from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes, page_in_browser, query
 from tests.live.receivers import MailServer, WebServer, serving
 from tests.waiting import wait_until
 from topologies.monitoring import image
@@ -22,7 +21,6 @@ from topologies.monitoring.operations import noted
 from topologies.monitoring.prometheus import DASHBOARDS
 from topologies.monitoring.shared_container import ask, is_watched, watched_stacks
 from topologies.monitoring.targets import backup_targets
-from topologies.servers.node_connections import Link
 
 ALERT_SECONDS = 5
 
@@ -58,7 +56,7 @@ def stacks(
         yield made[0], made[1]
 
 
-@pytest.mark.release
+@pytest.mark.rotation
 def test_every_node_of_every_stack_is_watched_and_nothing_is_wrong(stacks: tuple[Stack, Stack]) -> None:
     wait_until("all metrics", lambda: "".join(map(missing_nodes, stacks)), SCRAPE_SECONDS, 1)
     for stack in stacks:
@@ -82,6 +80,7 @@ def test_nobody_else_can_read_the_passwords(stacks: tuple[Stack, Stack]) -> None
     assert password not in ask("/api/v1/status/config") + ask("/api/v1/targets") + ask("/api/v1/status/flags")
 
 
+@pytest.mark.rotation
 def test_a_stack_leaves_and_the_other_is_still_watched(stacks: tuple[Stack, Stack]) -> None:
     stays, leaves = stacks
     before = [container.id for container in leaves.containers()]
@@ -135,16 +134,7 @@ def test_the_metrics_of_both_agents_have_the_content_type_that_prometheus_3_dema
         connection.close()
 
 
-@pytest.mark.release
-def test_a_certificate_that_expires_soon_is_reported(stacks: tuple[Stack, Stack], receiver: WebServer) -> None:
-    stack = stacks[0]
-    access = stack.access()
-    link = Link(access, access.inventory.data_nodes[-1])
-    show_old_certificate(stack, link, timedelta(days=2))
-    link.ask("CLIENT", "KILL", "USER", "monitor")  # its next connection sees the certificate
-    wait_until("the alert", lambda: "" if "RedisCertificateExpires" in receiver.alerts else "none", SCRAPE_SECONDS)
-
-
+@pytest.mark.rotation
 def test_the_container_goes_with_its_last_stack(stacks: tuple[Stack, Stack]) -> None:
     stack = stacks[0]
     stack.destroy().ok()
