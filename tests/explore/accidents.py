@@ -16,6 +16,7 @@ from tests.explore.history import Keys, Struck
 from tests.explore.scenario import Accident
 from tests.explore.sites import Site, Sites
 from tests.live.faults import kill_servers
+from tests.live.harness import engine
 from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
@@ -218,7 +219,8 @@ class Accidents:
         _on_all(site, nodes, lambda container: container.remove(force=True))
         for node in nodes:
             disks.release(node.volume)
-            if site.container_of(node) is None:  # else a running `up` has just created it
+            # A running command may have mounted it, in a new node or in a job. Docker then lets nobody remove it.
+            if not engine().containers.list(all=True, filters={"volume": node.volume}, ignore_removed=True):
                 site.remove_volume(node.volume)
 
     def _fill_disk(self, _site: Site, nodes: Sequence[NodeEntry]) -> None:
