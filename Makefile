@@ -85,7 +85,7 @@ test-full: ## Everything: all engines, repetitions, kills at random instants. PA
 	@$(SETUP) all; $(EXAMPLES); $(ENV); $(SLOW) --full --part "$${PART:-1/1}" $$ARGS; \
 		if [[ "$${PART:-1/1}" = 1/* ]]; then pytest -q $(RESTART); fi
 
-test-release: ## What a release needs besides make test: every drill, alert and command; continues after a stop
+test-release: ## What a release needs besides make test: every drill, every alert, upgrades; continues after a stop
 	@$(SETUP) all; $(ENV); exec python -m tests.release.run
 
 test-rotation: ## One of the slower tests, chosen by the commit
