@@ -62,8 +62,7 @@ def run_step(step: Step, folder: Path, worker: int = 0) -> Result:
     report = log.with_suffix(".xml")
     report.unlink(missing_ok=True)
     command = [sys.executable, "-m", "pytest", "-v", "--full", "--durations=10", f"--junitxml={report}", *step.tests]
-    # These could choose among the tests.
-    env = {name: value for name, value in os.environ.items() if name not in ("ARGS", "MAKEFLAGS", "PYTEST_ADDOPTS")}
+    env = {name: value for name, value in os.environ.items() if name != "PYTEST_ADDOPTS"}  # it could choose among the tests
     env |= {"PYTEST_XDIST_WORKER": f"gw{worker}", "PYTEST_XDIST_WORKER_COUNT": str(WORKERS)}  # keeps their subnets apart
     with log.open("w") as output:
         done = subprocess.run(command, cwd=ROOT, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output, check=False)
