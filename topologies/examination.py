@@ -9,8 +9,9 @@ from dataclasses import replace
 from topologies.health.facts import Facts
 from topologies.health.gather import gather
 from topologies.health.observation import Observation, look
-from topologies.hosts.kept_files import list_kept_files
-from topologies.servers.node_connections import Fleet
+from topologies.hosts.kept_files import REVIEW_SECONDS, list_kept_files
+from topologies.servers.node_connections import Fleet, link_age
+from topologies.servers.replies import Replication
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
 
@@ -25,10 +26,19 @@ def gather_sites(fleet: Fleet, access: Access, observation: Observation) -> Fact
     return add_other_site(facts, access)
 
 
+def _new_links(fleet: Fleet, observation: Observation) -> dict[str, Replication]:
+    """The replicas whose link is so new that a full sync may just have replaced their files."""
+    links = {node.name: node.replication for node in observation.answering if node.replication and node.replication.link_up}
+    return {
+        name: links[name] for name, age in fleet.each(link_age, links).items() if isinstance(age, int) and age < REVIEW_SECONDS
+    }
+
+
 def examine(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     inventory, declared = access.inventory, access.inventory.declared
     with ThreadPoolExecutor(1) as pool:
-        kept = pool.submit(list_kept_files, inventory, [node.name for node in observation.answering])
+        answering = [node.name for node in observation.answering]
+        kept = pool.submit(list_kept_files, inventory, answering, _new_links(fleet, observation))
         facts = gather_sites(fleet, access, observation)
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     # These imports are slow, and not every stack needs them.

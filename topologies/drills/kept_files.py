@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterator
 from topologies.data.kept_folders import delete_folder, merge_folder
 from topologies.errors import ToolkitError
 from topologies.health.observation import observe
-from topologies.hosts.kept_files import KeptFiles, list_kept_files
-from topologies.hosts.node_containers import DATA, Containers
+from topologies.hosts.kept_files import KeptFiles, has_reviewed, list_kept_files
+from topologies.hosts.node_containers import Containers
 from topologies.next_steps import Remedy
 from topologies.plural import plural
 from topologies.stack.inventory import Access
@@ -42,11 +42,11 @@ def remove_own_kept_files(access: Access, earlier: Collection[str]) -> Iterator[
 
 
 def _unreviewed(access: Access) -> str:
-    """The replicas whose pinned files are still those from before their last full sync (topologies/node/kept_files.sh)."""
-    containers, script = Containers(access.inventory), f"cat {DATA}/pinned/note 2>/dev/null || :"
+    """The replicas whose pinned files are still those from before their last full sync."""
+    containers = Containers(access.inventory)
     return ", ".join(
         node.name
         for node in observe(access).answering
         if (link := node.replication) and link.link_up and not node.is_primary
-        if link.replication_id not in (containers.run(access.inventory.node(node.name), script) or link.replication_id)
+        if not has_reviewed(containers, access.inventory.node(node.name), link)
     )

@@ -1,7 +1,7 @@
 """Lists the folders in which nodes have kept the data files that a full sync has replaced."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import PurePosixPath
@@ -10,7 +10,9 @@ from typing import Literal, cast, get_args
 from topologies.byte_sizes import format_bytes
 from topologies.errors import ToolkitError
 from topologies.hosts.node_containers import DATA, Containers
+from topologies.servers.replies import Replication
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.waiting import wait_until
 
 Verdict = Literal["lacking", "unknown", "covered", "merged"]
 
@@ -23,6 +25,8 @@ for folder in {_KEPT}/*; do
 done"""
 """The folders of topologies/node/kept_files.sh. There may be none."""
 _AT_ONCE = 8
+REVIEW_SECONDS = 5
+"""How long a node may take to keep its files after a full sync. It usually takes less than a second."""
 
 
 @dataclass(frozen=True)
@@ -81,12 +85,28 @@ class KeptListing:
         return tuple(f"kept files cannot be listed: {reason}" for reason in self.unknown[:1])
 
 
-def list_kept_files(inventory: Inventory, running: Collection[str]) -> KeptListing:
-    """List the kept folders on the `running` data nodes."""
+def has_reviewed(containers: Containers, node: NodeEntry, link: Replication) -> bool:
+    """Whether a replica has dealt with the files from before its last full sync. Until then, a listing lacks their folder."""
+    note = containers.run(node, f"cat {DATA}/pinned/note 2>/dev/null || :").split()
+    return not note or note[0] in (link.replication_id, link.promoted_from)
+
+
+def list_kept_files(
+    inventory: Inventory, running: Collection[str], new_links: Mapping[str, Replication] | None = None
+) -> KeptListing:
+    """List the kept folders on the `running` data nodes. Replicas with `new_links` first get the time to review their files."""
     containers = Containers(inventory)
+
+    def await_review(node: NodeEntry, link: Replication) -> None:
+        def missing() -> str:
+            return "" if has_reviewed(containers, node, link) else "it has only just copied its primary"
+
+        wait_until(f"{node.name} to review its files", missing, REVIEW_SECONDS)
 
     def list_on(node: NodeEntry) -> KeptListing:
         try:
+            if new_links and node.name in new_links:
+                await_review(node, new_links[node.name])
             lines = [] if containers.lacks(node, _KEPT) else containers.run(node, _LIST_KEPT).splitlines()
         except ToolkitError as error:
             return KeptListing(unknown=(str(error),))

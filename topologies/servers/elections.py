@@ -5,9 +5,7 @@ votes and becomes a second primary with an outdated epoch. In the second half it
 Voters also refuse all replicas of the same primary for two node timeouts.
 """
 
-import re
-
-from topologies.servers.node_connections import Link
+from topologies.servers.node_connections import Link, link_age
 from topologies.servers.replies import info_fields, text
 
 
@@ -23,5 +21,5 @@ def has_recent_election(replica: Link, node_timeout_seconds: float) -> bool:
     """
     if int(info_fields(text(replica.ask("CLUSTER", "INFO"))).get("cluster_stats_messages_auth-req_sent", 0)) == 0:
         return False
-    age = re.search(r" age=(\d+)", text(replica.ask("CLIENT", "LIST", "TYPE", "master")))
-    return age is not None and int(age[1]) <= election_seconds(node_timeout_seconds)
+    age = link_age(replica)
+    return age is not None and age <= election_seconds(node_timeout_seconds)

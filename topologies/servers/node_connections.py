@@ -5,6 +5,7 @@ and returns failures as values. Call `ensure_ours` before writing: another serve
 address that was used before.
 """
 
+import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
@@ -18,7 +19,7 @@ from redis.exceptions import AskError, MovedError
 from topologies.errors import NotOurs, ToolkitError, Unreachable
 from topologies.next_steps import Remedy, advised
 from topologies.servers.connect import new_connection, open_client
-from topologies.servers.replies import Reply, pairs
+from topologies.servers.replies import Reply, pairs, text
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT, port_shift
@@ -226,6 +227,12 @@ class Link:
                 Remedy.UP(self._stack, first="compare with `docker ps`"),
             )
         return _connection_problem(where, self.node.container, str(error))
+
+
+def link_age(replica: Link) -> int | None:
+    """For how many seconds a replica has had its link to its primary; None if it has none."""
+    age = re.search(r" age=(\d+)", text(replica.ask("CLIENT", "LIST", "TYPE", "master")))
+    return int(age[1]) if age else None
 
 
 def title_of(link: Link) -> str:

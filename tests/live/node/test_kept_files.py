@@ -3,6 +3,7 @@
 import contextlib
 import json
 import sys
+import threading
 
 import pytest
 
@@ -14,6 +15,7 @@ from tests.live.ledger import Load, wait_until_durable
 from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
+from topologies.examination import examine_now
 from topologies.health.observation import observe
 from topologies.hosts.kept_files import list_kept_files
 from topologies.next_steps import Remedy
@@ -211,6 +213,24 @@ def test_two_promotions_within_a_second_keep_nothing(create, engine, persistence
             assert outages.primaries() == [new]
         settle(outages)
     assert verdicts(outages) == []
+
+
+def test_status_waits_for_the_verdict_of_a_node_that_has_just_copied_its_primary(create) -> None:
+    outages = create("replication", persistence=AOF)
+    outages.ask("node-2", "REPLICAOF", "NO", "ONE")
+    outages.ask("node-2", "SET", "lost", "x")
+    outages.await_node(
+        "node-2", lambda node: node.replication.replication_id in outages.run(node.name, "cat /data/pinned/note || :")
+    )
+    watcher = outages.run("node-2", "cat /tmp/node/watcher")
+    outages.run("node-2", f"kill -STOP {watcher}")  # a slow node
+    outages.ask("node-2", "REPLICAOF", outages.inventory.node("node-1").address, 6379)
+    outages.await_node("node-2", lambda node: node.replication.link_up)
+    waking = threading.Timer(2, outages.run, ("node-2", f"kill -CONT {watcher}"))
+    waking.start()
+    facts = examine_now(outages.access)
+    waking.join()
+    assert [(folder.node, folder.is_undecided) for folder in facts.kept] == [("node-2", True)]
 
 
 def test_a_folder_of_release_0_4_waits_for_a_person_and_may_end_within_a_command(create) -> None:
