@@ -17,6 +17,7 @@ from topologies.converge.standby_links import await_links, give_way
 from topologies.converge.standby_roles import demote, out_of_standby, send
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.observation import Observation, look, observe
+from topologies.health.preconditions import require_promotable
 from topologies.next_steps import Advice, Remedy, advised
 from topologies.progress import Report
 from topologies.servers.node_connections import Command, Fleet, Link
@@ -61,16 +62,6 @@ class _Side:
 
     def look(self) -> Observation:
         return look(self.fleet, self.site.inventory)
-
-    def require_all_nodes(self, promoted: str) -> None:
-        for node in self.before.nodes:
-            if not node.reachable or node.loading:
-                raise Unreachable(
-                    f"a planned promotion needs every node, but in stack {self.name} "
-                    f"{node.problem or f'{node.name} is loading'}. Nothing was changed",
-                    Remedy.PROMOTE_WITH_LOSS(promoted, when="if a site is lost"),
-                )
-        self.before.require_open("a promotion")
 
     def await_primary(self, command: Command, remedy: Advice) -> str:
         """Wait until the site's primary executes `command`, for longer than a pause lasts. Returns the name of that node."""
@@ -244,21 +235,14 @@ def _other_site(access: Access, records: dict[str, Record]) -> Site:
 
 
 def obstacle(new: Observation, old: Observation, both: TwoPrimaries) -> str | None:
-    """Why `old` must not become the standby of `new`; all their nodes answer. Pure."""
-    if new.is_standby:
-        unsettled = None if old.is_standby or sole_primary(old) else old.stack
-    else:
-        unsettled = None if sole_primary(new) else new.stack
-    if unsettled:
-        return advised(f"stack {unsettled} has no primary, or several", Remedy.STATUS(unsettled))
+    """Why `old` must not become the standby of `new`: it may have the data that counts. Pure."""
     if not (new.is_standby or old.is_standby or both.latest == new.stack) and any(node.keys for node in old.nodes):
         return both.message
     return None
 
 
 def _prepare(new: _Side, old: _Side, both: TwoPrimaries) -> None:
-    for side in (new, old):
-        side.require_all_nodes(new.name)
+    require_promotable(new.before, old.before)
     if reason := obstacle(new.before, old.before, both):
         raise CheckFailed("nothing was changed: ", reason)
     prepare_to_follow(old.site, old.before, new.site)

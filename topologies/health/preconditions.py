@@ -97,6 +97,24 @@ def require_primaries(observation: Observation, inventory: Inventory) -> None:
         raise CheckFailed(f"a merge has to wait: {reason}", Remedy.STATUS(inventory.stack))
 
 
+def require_promotable(new: Observation, old: Observation) -> None:
+    """For a planned `promote` of `new`, which changes the role of every node at both sites."""
+    for site in (new, old):
+        if away := next((node for node in site.nodes if not node.reachable or node.loading), None):
+            raise Unreachable(
+                f"a planned promotion needs every node, but in stack {site.stack} "
+                f"{away.problem or f'{away.name} is loading'}. Nothing was changed",
+                Remedy.UP(site.stack, when="to bring all nodes back for the promotion"),
+                Remedy.PROMOTE_WITH_LOSS(new.stack, when="if a site is lost"),
+            )
+        site.require_open("a promotion")
+    writable = old if new.is_standby else new
+    if not writable.is_standby and sum(node.is_primary for node in writable.nodes) != 1:
+        raise CheckFailed(
+            f"nothing was changed: stack {writable.stack} has no primary, or several", Remedy.STATUS(writable.stack)
+        )
+
+
 def require_rotatable(observation: Observation, inventory: Inventory) -> None:
     """For `rotate`, whose updates must reach every node. An update changes the users first, and then stops at two primaries."""
     if silent := [node.name for node in observation.nodes if not node.reachable]:

@@ -1,10 +1,13 @@
 """The causes that concern a standby and its other site, for `causes.py`. Pure."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
+from topologies.errors import ToolkitError
 from topologies.health.facts import Facts
+from topologies.health.observation import Observation
+from topologies.health.preconditions import require_promotable
 from topologies.health.problem_types import Found, PlainProblem, Problem
-from topologies.next_steps import Advice, Message, Remedy, advised
+from topologies.next_steps import Advice, Message, Remedy, advised, as_message
 
 STANDBY_LINK = "standby_link"
 
@@ -22,11 +25,26 @@ def both_writable(stack: str, other: str, latest: str | None) -> Message:
     )
 
 
+def _workable(advice: Iterable[Advice], here: Observation, there: Observation) -> Iterator[Advice]:
+    """Replace a planned promotion that would be refused by what must come before it. That may concern the other site."""
+    for step in advice:
+        try:
+            if step.remedy is Remedy.PROMOTE:
+                require_promotable(*((here, there) if step.target == here.stack else (there, here)))
+        except ToolkitError as refusal:
+            yield from (one for one in as_message(refusal).advice if not one.gives_up and one != Remedy.STATUS(here.stack))
+        else:
+            yield step
+
+
 def two_primaries(facts: Facts, _problems: Sequence[Problem]) -> Found:
     if (other := facts.other_site) and other.has_primary and any(node.is_primary for node in facts.observation.nodes):
         found = both_writable(facts.stack, other.name, other.latest)
-        elsewhere = [Remedy.DOWN(other.name, first="go to its own machine")]
-        yield PlainProblem("both_sites_writable", (), found.reason), found.advice if other.observation else elsewhere
+        if other.observation:
+            advice = tuple(_workable(found.advice, facts.observation, other.observation))
+        else:
+            advice = (Remedy.DOWN(other.name, first="go to its own machine"),)
+        yield PlainProblem("both_sites_writable", (), found.reason), advice
 
 
 def copy_elsewhere(facts: Facts, loss: Problem) -> tuple[Problem, Sequence[Advice]] | None:
@@ -75,7 +93,8 @@ def broken_links(facts: Facts, problems: Sequence[Problem]) -> Found:
     if broken and other and other.observation and not other.has_primary:
         if other.latest:
             text = f"neither site takes writes, because the promotion of {other.latest} has not ended"
-            yield PlainProblem(STANDBY_LINK, names, text), [Remedy.PROMOTE(other.latest)]
+            ending = _workable([Remedy.PROMOTE(other.latest)], facts.observation, other.observation)
+            yield PlainProblem(STANDBY_LINK, names, text), tuple(ending)
         else:
             text = f"the other site {other.name} has no primary that answers"
             yield PlainProblem(STANDBY_LINK, names, text), [Remedy.UP(other.name), Remedy.PROMOTE_WITH_LOSS(stack, when=lost)]

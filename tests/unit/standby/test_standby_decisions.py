@@ -11,6 +11,7 @@ from topologies.errors import CheckFailed, InvalidInput, Unreachable
 from topologies.health.diagnosis import diagnose, verdict
 from topologies.health.facts import Facts, OtherSite
 from topologies.health.observation import NodeState
+from topologies.health.preconditions import require_promotable
 from topologies.health.problems import shape_problems
 from topologies.promotion import obstacle
 from topologies.servers.replies import ConnectedReplica, Replication
@@ -181,7 +182,8 @@ def test_of_two_writable_sites_only_the_one_promoted_last_may_win(own, other, ou
 
 
 def test_a_planned_promotion_waits_for_a_failover_at_the_source():
-    assert "has no primary" in obstacle(site(), site(*(replica(name, "10.0.0.1") for name in NAMES)), between(LINKED, OTHER))
+    with pytest.raises(CheckFailed, match="has no primary"):
+        require_promotable(site(), site(*(replica(name, "10.0.0.1") for name in NAMES)))
 
 
 def test_a_blank_source_gets_no_primary_before_its_standby_was_asked():
@@ -231,3 +233,29 @@ def test_a_standby_that_refuses_its_source_is_first_advised_to_follow_once_that_
     other = OtherSite("main", True, site(primary("node-1", keys)))
     advice = diagnose(Facts(INVENTORY, refusing, other_site=other, standby_decisions={"node-1": "older"})).advice
     assert advice[0].command() == f"redis-topologies {first} --stack shop --accept-loss"
+
+
+@pytest.mark.parametrize("has_primaries", [True, False], ids=["both are writable", "neither is"])
+@pytest.mark.parametrize(
+    ("troubled", "first"), [("shop", "up --stack shop"), ("main", "up --stack main"), (None, "promote --stack shop")]
+)
+def test_a_planned_promotion_is_advised_only_while_all_nodes_of_both_sites_answer(has_primaries, troubled, first):
+    def seen(stack):
+        nodes = [primary("node-1") if has_primaries else follower("node-1", link_up=False)]
+        nodes += [NodeState("node-3", problem="silent")] if stack == troubled else []
+        return replace(site(*nodes), stack=stack)
+
+    found = diagnose(Facts(INVENTORY, seen("shop"), other_site=OtherSite("main", has_primaries, seen("main"), "shop")))
+    commands = [step.command().removeprefix("redis-topologies ") for step in found.advice]
+    assert commands[0] == first
+    assert ("promote --stack shop" in commands) == (troubled is None)
+
+
+@pytest.mark.parametrize(("here", "there"), [("shop", "main"), ("main", "shop")])
+def test_a_planned_promotion_is_not_advised_for_a_site_with_two_primaries(here, there):
+    seen = {"shop": site(primary("node-1"), primary("node-2")), "main": replace(site(primary("node-1")), stack="main")}
+    inventory = INVENTORY.model_copy(update={"stack": here})
+    found = diagnose(Facts(inventory, seen[here], other_site=OtherSite(there, True, seen[there], "shop")))
+    commands = [step.command().removeprefix("redis-topologies ") for step in found.advice]
+    assert "promote --stack shop" not in commands
+    assert ("status --stack shop" in commands) == (here == "main")
