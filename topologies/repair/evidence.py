@@ -83,7 +83,7 @@ def _hung(inventory: Inventory, observation: Observation) -> frozenset[str]:
 
 
 def _read(journal: Journal, slots: ClusterSlots) -> JournalState | None:
-    journal.start_at(slots.primaries)
+    journal.start_at(slots.observation)
     try:
         return journal.read()
     except ToolkitError:

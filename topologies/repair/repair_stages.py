@@ -277,7 +277,7 @@ class _ClusterRepair:
     def _locked(self, steps: Sequence[Step]) -> Iterator[None]:
         """Hold the lock of moves, with a journal entry that says what is done."""
         stage = steps[0].stage
-        self._journal.start_at((self._latest or self._look()).slots.primaries)
+        self._journal.start_at((self._latest or self._look()).slots.observation)
         try:
             state = self._journal.wait_for_lock(self._report)
         except Busy:

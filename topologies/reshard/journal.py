@@ -21,7 +21,7 @@ from typing import Any
 
 from topologies import real_time as time
 from topologies.errors import Busy, InvalidInput, ToolkitError, Unreachable
-from topologies.health.observation import look, observe
+from topologies.health.observation import Observation, look
 from topologies.next_steps import Remedy
 from topologies.reshard.lease import KEY
 from topologies.reshard.slot_plan import Move
@@ -151,9 +151,10 @@ class Journal:
         self._renewed: float | None = None
         self.holder = f"{getpass.getuser()} on {socket.gethostname()} (process {os.getpid()})"
 
-    def start_at(self, primaries: tuple[str, ...]) -> None:
-        """Send the next journal command to the first of `primaries`, if any; for example after a failover."""
-        self._at = next(iter(primaries), self._at)
+    def start_at(self, observation: Observation) -> None:
+        """Send the next journal command to a primary that serves keys, if any. A blank one cannot say where the journal is."""
+        primaries = (node for node in observation.nodes if node.is_primary and not (node.is_unplaced or node.loading))
+        self._at = next((node.name for node in primaries if node.cluster is None or node.cluster.slots), self._at)
 
     def read(self) -> JournalState:
         """The journal now; needs no lock."""
@@ -314,7 +315,7 @@ def no_moves(access: Access) -> Iterator[None]:
     nodes = access.inventory.data_nodes
     with Fleet(access, nodes) as fleet:
         journal = Journal(fleet, access.inventory)
-        journal.start_at(tuple(node.name for node in look(fleet, access.inventory).nodes if node.is_primary))
+        journal.start_at(look(fleet, access.inventory))
         state: JournalState | None = None
         try:
             state = journal.lock()
@@ -332,10 +333,9 @@ def no_moves(access: Access) -> Iterator[None]:
 
 def discard_restored(access: Access) -> None:
     """Delete the journal that came with restored data: it names moves of the past, and perhaps nodes of another stack."""
-    primaries = tuple(node.name for node in observe(access).nodes if node.is_primary and not node.is_unplaced)
-    with Fleet(access, [access.inventory.node(name) for name in primaries]) as fleet:
+    with Fleet(access, access.inventory.data_nodes) as fleet:
         journal = Journal(fleet, access.inventory)
-        journal.start_at(primaries)
+        journal.start_at(look(fleet, access.inventory))
         journal.delete()
 
 

@@ -138,7 +138,7 @@ class _Run:
 
     def lock(self, wait: bool) -> JournalEntry | None:
         """Take the lock; returns the move that is in the journal. With `wait`, wait for a process that may have died."""
-        self.journal.start_at(self._settle().primaries)
+        self.journal.start_at(self._settle().observation)
         state = self.journal.wait_for_lock(self._report) if wait else self.journal.lock()
         self.has_lock = True
         return state.entry
@@ -188,7 +188,7 @@ class _Run:
                 self._report(f"interrupted: {error}; looking again")
                 if not self.in_flight:  # servers refuse writes for a moment, for example until their replicas have answered
                     time.sleep(fruitless)
-                self.journal.start_at(cluster.primaries)
+                self.journal.start_at(cluster.observation)
                 large = None
         self._finish(cluster, entry)
         count.require_complete(self._access.inventory.stack)
@@ -401,7 +401,7 @@ class _Run:
         except Busy:
             raise
         except ToolkitError:
-            self.journal.start_at(self.observe().primaries)
+            self.journal.start_at(self.observe().observation)
 
     # The end
 

@@ -177,7 +177,7 @@ def _goal(shares: Mapping[str, float], measure: Measure) -> str:
 
 
 def _refuse_unfinished(journal: Journal, cluster: ClusterSlots) -> None:
-    journal.start_at(cluster.primaries)
+    journal.start_at(cluster.observation)
     entry = journal.read().entry
     stack = cluster.inventory.stack
     if entry is not None:

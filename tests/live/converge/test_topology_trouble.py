@@ -191,7 +191,7 @@ def another_mover(access: Access) -> Iterator[None]:
     stop = threading.Event()
     with Fleet(access, access.inventory.data_nodes) as fleet:
         journal = Journal(fleet, access.inventory)
-        journal.start_at(look(access).primaries)
+        journal.start_at(look(access).observation)
         journal.lock()
 
         def renew() -> None:
@@ -225,7 +225,7 @@ def open_by_hand(access: Access) -> int:
     with Fleet(access, access.inventory.data_nodes) as fleet:
         primaries = tuple(name for name, role in roles(access).items() if role == "primary")
         journal = Journal(fleet, access.inventory)
-        journal.start_at(primaries)
+        journal.start_at(look(access).observation)
         entry = journal.read().entry
         assert entry is not None
         ids = {name: text(fleet.links[name].ask("CLUSTER", "MYID")) for name in primaries}

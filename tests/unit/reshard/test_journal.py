@@ -10,7 +10,7 @@ from typing import Any, cast
 
 import pytest
 
-from tests.unit.observations import inventory_of, observed, replicated
+from tests.unit.observations import blank_member, formed, inventory_of, observed, replicated, silent
 from topologies.errors import Busy, InvalidInput
 from topologies.reshard import journal as module
 from topologies.reshard.journal import LOCK, Journal, JournalEntry, discard_restored, no_moves
@@ -50,7 +50,7 @@ def test_a_list_of_open_slots_is_never_overwritten_by_an_older_one_of_another_th
     assert len(written[-1]) == len(moves)
 
 
-def test_the_journal_is_looked_for_where_it_was_while_no_primary_answers() -> None:
+def test_the_journal_is_never_asked_of_a_blank_primary_and_stays_where_it_was_while_none_answers() -> None:
     """As in a moment in which the machine stands still: the next look finds them again."""
     asked: list[str] = []
 
@@ -64,8 +64,8 @@ def test_the_journal_is_looked_for_where_it_was_while_no_primary_answers() -> No
     cluster = inventory_of("cluster", shards=3, replicas=0)
     fleet: Any = SimpleNamespace(links={node.name: link(node.name) for node in cluster.data_nodes})
     journal = Journal(fleet, cluster)
-    journal.start_at(("node-2-1", "node-3-1"))
-    journal.start_at(())
+    journal.start_at(observed(cluster, formed(cluster) | {"node-1-1": blank_member(cluster, "node-1-1")}))
+    journal.start_at(observed(cluster, {node.name: silent(node.name) for node in cluster.data_nodes}))
     assert journal.read().entry is None
     assert asked == ["node-2-1"]
 
@@ -163,7 +163,7 @@ def test_a_journal_that_came_with_restored_data_is_deleted_on_the_present_primar
 
     inventory = inventory_of("sentinel")
     states = replicated(inventory, "node-2")
-    monkeypatch.setattr(module, "observe", lambda _: observed(inventory, states))
+    monkeypatch.setattr(module, "look", lambda *_: observed(inventory, states))
     monkeypatch.setattr(module, "Fleet", Links)
     discard_restored(cast(Any, SimpleNamespace(inventory=inventory)))
     assert asked == [("node-2", ("DEL", KEY))]

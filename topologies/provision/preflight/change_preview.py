@@ -18,7 +18,7 @@ from topologies.health.lost_shards import lost_shards
 from topologies.health.observation import Observation, look
 from topologies.hosts.engine_state import EngineState
 from topologies.hosts.volume_files import any_image, read_file
-from topologies.next_steps import Remedy, advised
+from topologies.next_steps import Remedy, advised, as_message
 from topologies.plan import outputs
 from topologies.plan.config_files import CA_FILE
 from topologies.plan.nodes import Plan, PlannedNode
@@ -191,7 +191,7 @@ def _slot_moves(
     except Unfinished as error:
         return (f"{error}. `up` does that too, before it moves anything else",), ()
     except (CheckFailed, Unreachable) as error:
-        return (), (str(error),)
+        return (), (as_message(error),)
     if not proposal.moves:
         return ("no slot has to move",), ()
     details = (*move_lines(proposal), *consequences(proposal))
