@@ -100,7 +100,7 @@ def _closed(facts: Facts, problems: Sequence[Problem]) -> Found:
         if observation.has_opened_primaries or is_for_migration(observation.closed_nodes[0].closed_for):
             yield problem, closed_reason(observation).advice[:1]
         else:
-            yield problem, continued_restore(observation, facts.inventory)
+            yield problem, continued_restore(observation, facts.inventory, facts.may_have_backups)
 
 
 def _orphaned_copies(facts: Facts, problems: Sequence[Problem]) -> Iterator[tuple[Problem, list[NodeState]]]:

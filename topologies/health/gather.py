@@ -39,11 +39,12 @@ def gather(fleet: Fleet, access: Access, observation: Observation) -> Facts:
             misrouted=misrouted_endpoints(access, observation),
         )
     unknown = (f"the state of containers is {drift.live}" for drift in containers.result() if not drift.is_known)
+    needs_data = observation.closed_nodes or lost_shards(volumes.result(), inventory)
     return replace(
         facts,
         observation=volumes.result(),
         container_drift=tuple(drift for drift in containers.result() if drift.is_known),
-        may_have_backups=not lost_shards(volumes.result(), inventory) or may_have_backups(inventory),
+        may_have_backups=not needs_data or may_have_backups(inventory),
         notes=tuple(dict.fromkeys(unknown)),
     )
 

@@ -75,12 +75,15 @@ def loss_of(lost: Sequence[LiveShard], inventory: Inventory, has_backups: bool) 
     return problem, (restore, empty) if has_backups else (empty,)
 
 
-def continued_restore(observation: Observation, inventory: Inventory) -> tuple[Advice, ...]:
+def continued_restore(observation: Observation, inventory: Inventory, has_backups: bool) -> tuple[Advice, ...]:
     """The command that continues an unfinished restore with the same data.
 
     It names the shard if others are open, so that these keep their data.
     """
     stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK)
+    if not has_backups:  # the data comes from files or from another stack, which the nodes do not record
+        abandon = Remedy.ABANDON_RESTORE(stack, when="to open the stack with what it holds now")
+        return by_hand("run the same `replay` or `restore` again"), abandon
     if name.startswith(MOMENT):
         return (Remedy.RESTORE(stack, "--at", name.removeprefix(MOMENT)),)
     if name.startswith(FILES):

@@ -82,7 +82,9 @@ def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(cl
     cluster = formed()
     seen = cluster.observe()
     seen = replace(seen, nodes=tuple(replace(node, closed_for="b") if node.name in closed else node for node in seen.nodes))
-    assert [step.command() for step in continued_restore(seen, cluster.inventory)] == [f"{RESTORE}{option}"]
+    assert [step.command() for step in continued_restore(seen, cluster.inventory, True)] == [f"{RESTORE}{option}"]
+    by_hand, abandon = continued_restore(seen, cluster.inventory, has_backups=False)
+    assert (by_hand.is_runnable, abandon.command()) == (False, f"{RESTORE} --abandon")
 
 
 @pytest.mark.parametrize(
