@@ -279,7 +279,8 @@ class Game:
         """Follow the advice, and look at the result; returns whether `status` is ok."""
 
         def type_(advice: Advice) -> Ran:
-            return self._session.type(advice.command, None if advice.gives_up_data else "stop", was_advised=True)
+            line = self._last_restore() if advice.command.endswith("--abandon") else advice.command
+            return self._session.type(line, None if advice.gives_up_data else "stop", was_advised=True)
 
         end = follow_advice(self._session.status, type_, time.sleep, [site.name for site in self._sites.all])
         is_migrating = self._session.is_migrating
@@ -291,6 +292,11 @@ class Game:
             self._is_calm = True
             self._inspect()
         return not end.problems
+
+    def _last_restore(self) -> str:
+        """`--abandon` is advised for a user who cannot repeat this command."""
+        lines = (event.command for event in reversed(self._session.history) if isinstance(event, Ran))
+        return next(line for line in lines if shlex.split(line)[1] in ("replay", "restore"))
 
     def _inspect(self) -> None:
         since, found = self._traffic.now(), self._application.inspect(EFFECT_SECONDS)

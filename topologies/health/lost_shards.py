@@ -82,7 +82,7 @@ def continued_restore(observation: Observation, inventory: Inventory, has_backup
     """
     stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK)
     if not has_backups:  # the data comes from files or from another stack, which the nodes do not record
-        abandon = Remedy.ABANDON_RESTORE(stack, when="to open the stack with what it holds now")
+        abandon = Remedy.ABANDON_RESTORE(stack, when="if the `replay` or `restore` cannot be repeated")
         return by_hand("run the same `replay` or `restore` again"), abandon
     if name.startswith(MOMENT):
         return (Remedy.RESTORE(stack, "--at", name.removeprefix(MOMENT)),)
