@@ -6,7 +6,7 @@ The codes: 0 as declared; 10 objective missed or check failed; 20 unknown (could
 
 from enum import IntEnum
 
-from topologies.next_steps import Advice, Part, advised, as_message, joined
+from topologies.next_steps import Advice, Message, Part, advised, as_message, joined
 
 
 class ExitCode(IntEnum):
@@ -35,6 +35,11 @@ class ToolkitError(Exception):
     @property
     def advice(self) -> tuple[Advice, ...]:
         return as_message(self).advice
+
+    @property
+    def explanation(self) -> Message:
+        """What a command says if it ends with this error."""
+        return advised(self)
 
     def add(self, *parts: Part) -> None:
         """Append to the message."""

@@ -27,7 +27,7 @@ from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.commands._vocabulary import hide_former_spellings
 from topologies.errors import ExitCode, ToolkitError
 from topologies.hosts.docker_context import use_docker_context
-from topologies.next_steps import Advice, advised, as_message
+from topologies.next_steps import Advice, as_message
 from topologies.paths import state_folder
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject
@@ -155,7 +155,7 @@ def exit_code(
             sys.stdout.flush()
     except ToolkitError as error:
         log.error("%s: %s", type(error).__name__, error)
-        return report(advised(error).located(next(iter(_named_stacks), None), _locating_options), error.exit_code)
+        return report(error.explanation.located(next(iter(_named_stacks), None), _locating_options), error.exit_code)
     except typer.TyperException as error:
         message = error.format_message().rstrip(".")
         return report(message if message.startswith("Usage:") else f"{message}; see {name} --help", ExitCode.USAGE)

@@ -16,8 +16,8 @@ from typing import Any, Self, TypeVar
 import redis
 from redis.exceptions import AskError, MovedError
 
-from topologies.errors import NotOurs, ToolkitError, Unreachable
-from topologies.next_steps import Remedy, advised
+from topologies.errors import ExitCode, NotOurs, ToolkitError, Unreachable
+from topologies.next_steps import Message, Part, Remedy, advised, by_hand
 from topologies.servers.connect import new_connection, open_client
 from topologies.servers.replies import Reply, pairs, text
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
@@ -35,8 +35,25 @@ MOST_THREADS = 64
 """Number of nodes that are asked at the same time."""
 
 
+CONDITIONS = re.compile(
+    "^(MISCONF|NOREPLICAS|BUSY) |when used memory >|against a read only replica|cluster is down|slot not served|MASTER is down"
+)
+"""The errors that come from a server's condition, and not from the command. redis-py removes the codes of some."""
+
+
 class Refused(ToolkitError):
     """A server answered a command with an error; the message is the server's own."""
+
+    def __init__(self, *parts: Part) -> None:
+        super().__init__(*parts)
+        if CONDITIONS.search(str(self)):
+            self.exit_code = ExitCode.MISSED
+
+    @property
+    def explanation(self) -> Message:
+        if self.exit_code == ExitCode.BROKEN:
+            return advised(self)
+        return advised(f"a server refuses: {str(self).rstrip('.')}", by_hand("remove that cause, and run this command again"))
 
 
 class LoginRefused(NotOurs):

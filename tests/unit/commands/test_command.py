@@ -13,6 +13,7 @@ import typer
 from topologies.commands._command import DEBUG, JsonOption, StackOption, exit_code, print_json
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.paths import PROJECT_FOLDER
+from topologies.servers.node_connections import Refused
 
 
 @pytest.mark.parametrize(
@@ -35,6 +36,27 @@ def test_each_error_ends_with_its_code_and_its_message_alone(
 
     assert exit_code(command, []) == code
     assert capfd.readouterr() == ("", "a\n")
+
+
+@pytest.mark.parametrize(
+    ("answer", "code"),
+    [
+        ("MISCONF Errors writing to the AOF file: No space left on device", 10),
+        ("NOREPLICAS Not enough good replicas to write.", 10),
+        ("command not allowed when used memory > 'maxmemory'.", 10),
+        ("The cluster is down", 10),
+        ("BUSYKEY Target key name already exists.", 30),
+        ("syntax error", 30),
+    ],
+)
+def test_the_condition_of_a_server_is_no_fault_of_the_toolkit(answer, code, capfd) -> None:
+    def command() -> None:
+        raise Refused(answer)
+
+    assert exit_code(command, []) == code
+    said = capfd.readouterr().err
+    assert answer.rstrip(".") in said
+    assert ("run this command again" in said) == (code == 10)
 
 
 def test_every_problem_of_invalid_input_is_shown_unbroken_and_unstyled(capfd: pytest.CaptureFixture[str]) -> None:
