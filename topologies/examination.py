@@ -11,7 +11,6 @@ from topologies.health.gather import gather
 from topologies.health.observation import Observation, look
 from topologies.hosts.kept_files import REVIEW_SECONDS, list_kept_files
 from topologies.servers.node_connections import Fleet, link_age
-from topologies.servers.replies import Replication
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
 
@@ -26,12 +25,11 @@ def gather_sites(fleet: Fleet, access: Access, observation: Observation) -> Fact
     return add_other_site(facts, access)
 
 
-def _new_links(fleet: Fleet, observation: Observation) -> dict[str, Replication]:
-    """The replicas whose link is so new that a full sync may just have replaced their files."""
+def _new_links(fleet: Fleet, observation: Observation) -> dict[str, tuple[str, str]]:
+    """The histories of the replicas whose link is so new that a full sync may just have replaced their files."""
     links = {node.name: node.replication for node in observation.answering if node.replication and node.replication.link_up}
-    return {
-        name: links[name] for name, age in fleet.each(link_age, links).items() if isinstance(age, int) and age < REVIEW_SECONDS
-    }
+    new = [name for name, age in fleet.each(link_age, links).items() if isinstance(age, int) and age < REVIEW_SECONDS]
+    return {name: (links[name].replication_id, links[name].promoted_from) for name in new}
 
 
 def examine(fleet: Fleet, access: Access, observation: Observation) -> Facts:

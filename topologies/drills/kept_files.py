@@ -48,5 +48,5 @@ def _unreviewed(access: Access) -> str:
         node.name
         for node in observe(access).answering
         if (link := node.replication) and link.link_up and not node.is_primary
-        if not has_reviewed(containers, access.inventory.node(node.name), link)
+        if not has_reviewed(containers, access.inventory.node(node.name), (link.replication_id, link.promoted_from))
     )

@@ -10,7 +10,6 @@ from typing import Literal, cast, get_args
 from topologies.byte_sizes import format_bytes
 from topologies.errors import ToolkitError
 from topologies.hosts.node_containers import DATA, Containers
-from topologies.servers.replies import Replication
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.waiting import wait_until
 
@@ -85,21 +84,27 @@ class KeptListing:
         return tuple(f"kept files cannot be listed: {reason}" for reason in self.unknown[:1])
 
 
-def has_reviewed(containers: Containers, node: NodeEntry, link: Replication) -> bool:
-    """Whether a replica has dealt with the files from before its last full sync. Until then, a listing lacks their folder."""
+def has_reviewed(containers: Containers, node: NodeEntry, histories: Collection[str]) -> bool:
+    """Whether a replica has dealt with the files from before its last full sync. Until then, a listing lacks their folder.
+
+    `histories` are its server's present and former replication id.
+    """
     note = containers.run(node, f"cat {DATA}/pinned/note 2>/dev/null || :").split()
-    return not note or note[0] in (link.replication_id, link.promoted_from)
+    return not note or note[0] in histories
 
 
 def list_kept_files(
-    inventory: Inventory, running: Collection[str], new_links: Mapping[str, Replication] | None = None
+    inventory: Inventory, running: Collection[str], new_links: Mapping[str, Collection[str]] | None = None
 ) -> KeptListing:
-    """List the kept folders on the `running` data nodes. Replicas with `new_links` first get the time to review their files."""
+    """List the kept folders on the `running` data nodes.
+
+    `new_links` has the histories of the replicas that first get the time to review their files.
+    """
     containers = Containers(inventory)
 
-    def await_review(node: NodeEntry, link: Replication) -> None:
+    def await_review(node: NodeEntry, histories: Collection[str]) -> None:
         def missing() -> str:
-            return "" if has_reviewed(containers, node, link) else "it has only just copied its primary"
+            return "" if has_reviewed(containers, node, histories) else "it has only just copied its primary"
 
         wait_until(f"{node.name} to review its files", missing, REVIEW_SECONDS)
 
