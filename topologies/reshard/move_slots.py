@@ -170,7 +170,7 @@ class _Run:
                     break
                 self._require_writable((*half_moved, *moves))
                 entry = self._keep_emptied_primaries(cluster, entry or self._unplanned(), (*half_moved, *moves))
-                if half_moved or method_for(method, remaining, sizes) == "keys":
+                if half_moved or self._has_foreign_marks(cluster) or method_for(method, remaining, sizes) == "keys":
                     large = find_large_keys(self._access, cluster, remaining) if large is None else large
                     now = half_moved or _without(moves, {key.slot for key in large}) or moves
                     entry, node_timeout = self._allow_large_keys(cluster, entry, now, large)
@@ -296,6 +296,10 @@ class _Run:
             slots = shorten(found)
             self._report(f"somebody else moves slots {slots}, now at {owners}; they are left alone")
             self._moved_by_others |= found
+
+    def _has_foreign_marks(self, cluster: ClusterSlots) -> bool:
+        """Those marks stay, so the servers that have them cannot migrate whole slots."""
+        return any(slot in self._moved_by_others for _, slot in cluster.open_marks)
 
     # Parameters that are changed for the time of the move
 
