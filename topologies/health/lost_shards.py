@@ -16,7 +16,7 @@ from topologies.health.slots import cluster_slots
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.node_volumes import DOCKER_SECONDS, has_volume
 from topologies.next_steps import Advice, Remedy, by_hand
-from topologies.servers.closed_for_restore import CHECK, FILES, MOMENT
+from topologies.servers.closed_for_restore import CHECK, FILES, MOMENT, backup_to_come
 from topologies.spec.fields.backup import VOLUME
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
@@ -81,9 +81,14 @@ def continued_restore(observation: Observation, inventory: Inventory, has_backup
     It names the shard if others are open, so that these keep their data.
     """
     stack, name = inventory.stack, (observation.closed_nodes[0].closed_for or "").removeprefix(CHECK)
-    if not has_backups:  # the data comes from files or from another stack, which the nodes do not record
+    source, is_backup = inventory.declared.restore_from, name[:1].isdigit()
+    if source and name == backup_to_come(source.stack):
+        return (Remedy.UP(stack),)
+    # The nodes do not record whose backup they get.
+    of_source = (Remedy.UP(stack, when="if it is the backup of `restore_from`"),) if source and is_backup else ()
+    if not has_backups:
         abandon = Remedy.ABANDON_RESTORE(stack, when="if the `replay` or `restore` cannot be repeated")
-        return by_hand("run the same `replay` or `restore` again"), abandon
+        return *of_source, by_hand("run the same `replay` or `restore` again"), abandon
     if name.startswith(MOMENT):
         return (Remedy.RESTORE(stack, "--at", name.removeprefix(MOMENT)),)
     if name.startswith(FILES):
@@ -91,5 +96,5 @@ def continued_restore(observation: Observation, inventory: Inventory, has_backup
     shards = live_shards(observation, inventory).values()
     closed = [shard for shard in shards if any(observation.of(name).closed_for for name in shard.nodes)]
     is_open = [shard for shard in shards if shard not in closed and any(observation.of(name).reachable for name in shard.nodes)]
-    backup = ("--backup", name) if name[:1].isdigit() else ()  # nodes are also closed before a backup is chosen
-    return (Remedy.RESTORE(stack, *backup, *(("--shard", str(closed[0].number)) if closed and is_open else ())),)
+    backup = ("--backup", name) if is_backup else ()  # nodes are also closed before a backup is chosen
+    return Remedy.RESTORE(stack, *backup, *(("--shard", str(closed[0].number)) if closed and is_open else ())), *of_source

@@ -153,6 +153,19 @@ def test_a_restore_that_is_interrupted_can_be_given_up(stack: Stack) -> None:
     assert lost(access, before) == []
 
 
+def test_a_new_stack_that_lacks_the_backup_of_its_spec_gets_it_with_up(stack: Stack, tmp_path, pytestconfig) -> None:
+    before = fill(stack.access(), "kept", 50)
+    stack.script("backup", "create").ok()
+    mistyped = {"topology": "standalone", "restore_from": {"stack": stack.name, "backup": "1999"}}
+    with throw_away_stack("copy", mistyped, tmp_path, pytestconfig) as copy:
+        copy.script("up").failed()
+        status = copy.script("status").failed().says("closed to applications")
+        copy.write_spec({**mistyped, "restore_from": {"stack": stack.name}})
+        follow(Remedy.UP, status, copy.env).ok()
+        assert lost(copy.access(), before) == []
+        copy.script("status").ok()
+
+
 def test_giving_up_starts_no_node_of_a_stack_that_is_not_closed(stack: Stack) -> None:
     stack.container("node-1").stop()
     stack.script("restore", "--abandon").ok().says("is not closed")

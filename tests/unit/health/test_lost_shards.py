@@ -13,6 +13,7 @@ from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_s
 from topologies.hosts.node_volumes import Volume
 
 RESTORE = "redis-topologies restore --stack shop"
+UP = "redis-topologies up --stack shop"
 SHARD_2 = ("node-2-1", "node-2-2")
 
 
@@ -94,7 +95,6 @@ def test_an_unfinished_restore_of_one_shard_is_continued_for_that_shard_alone(cl
         ("last-look-before-20261230T164900.971Z", [f"{RESTORE} --backup 20261230T164900.971Z"]),
         ("archive-1798649335", [f"{RESTORE} --at 1798649335"]),
         ("files-0123456789ab", ["", RESTORE]),
-        ("backup-of-shop", [RESTORE]),
     ],
 )
 def test_an_unfinished_restore_is_continued_with_the_data_that_was_chosen(closed_for, commands):
@@ -102,6 +102,23 @@ def test_an_unfinished_restore_is_continued_with_the_data_that_was_chosen(closed
     seen = cluster.observe()
     seen = replace(seen, nodes=tuple(replace(node, closed_for=closed_for) for node in seen.nodes))
     assert [step.command() for step in diagnose(Facts(cluster.inventory, seen)).advice] == commands
+
+
+@pytest.mark.parametrize(
+    ("closed_for", "has_backups", "commands"),
+    [
+        ("backup-of-old", True, [UP]),
+        ("backup-of-old", False, [UP]),
+        ("20261230T164900.971Z", True, [f"{RESTORE} --backup 20261230T164900.971Z", UP]),
+        ("20261230T164900.971Z", False, [UP, "", f"{RESTORE} --abandon"]),
+        ("archive-1798649335", True, [f"{RESTORE} --at 1798649335"]),
+    ],
+)
+def test_up_continues_the_restore_that_a_spec_asks_for(closed_for, has_backups, commands):
+    seen = formed().observe()
+    seen = replace(seen, nodes=tuple(replace(node, closed_for=closed_for) for node in seen.nodes))
+    inventory = inventory_of("cluster", shards=3, replicas=1, restore_from={"stack": "old"})
+    assert [step.command() for step in continued_restore(seen, inventory, has_backups)] == commands
 
 
 def test_backups_are_looked_for_where_they_leave_their_password():
