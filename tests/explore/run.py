@@ -27,6 +27,7 @@ from tests.explore.pairs import choices, coverage, restricted
 from tests.explore.play import play
 from tests.explore.results import Outcome, claim, exit_code_of, saved_outcome, summary
 from tests.explore.scenario import Scenario
+from tests.explore.session import NotPlayed
 from tests.explore.shrink import shrink
 from tests.live import sweep
 from tests.live.harness import ROOT
@@ -73,6 +74,7 @@ def outcome_of(scenario: Scenario, release: Release, folder: Path) -> Outcome:
         history = play(scenario, release.folder, folder)
     except Exception as error:  # one scenario that cannot be played must not end a search of hours
         unknown = f"{type(error).__name__}: {error}"
+        history = error.history if isinstance(error, NotPlayed) else []
         (folder / "traceback.log").write_text(traceback.format_exc())
     findings = tuple(judge(history))
     comments = "".join(f"# {' '.join(str(finding).split())}\n" for finding in findings)

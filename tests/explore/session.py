@@ -24,7 +24,11 @@ PATIENCE_SECONDS = 20
 
 
 class NotPlayed(Exception):
-    """The healthy stack with which a scenario begins could not be made."""
+    """The healthy stack with which a scenario begins could not be made. `ran` is the command that failed, for the judges."""
+
+    def __init__(self, reason: str, *ran: Ran) -> None:
+        super().__init__(reason)
+        self.history: list[Event] = list(ran)
 
 
 class Session:
@@ -57,7 +61,7 @@ class Session:
     def must_succeed(self, arguments: str) -> str:
         ran, output = self._terminal.type(f"redis-topologies {arguments}")
         if ran.code != ExitCode.OK:
-            raise NotPlayed(f"`{ran.command}` ended with {ran.code}: {ran.text[-500:]}")
+            raise NotPlayed(f"`{ran.command}` ended with {ran.code}: {ran.text[-500:]}", ran)
         return output
 
     def make_backup(self) -> None:
@@ -81,7 +85,7 @@ class Session:
                 self.traffic.connect(json.loads(output), is_urgent=needs != self._connected_for[0])
                 self._connected_for = needs, places
             elif not self._connected_for[0]:
-                raise NotPlayed(f"`{ran.command}` ended with {ran.code}: {ran.text[-500:]}")
+                raise NotPlayed(f"`{ran.command}` ended with {ran.code}: {ran.text[-500:]}", ran)
 
     def type(self, line: str, row: FaultKind | None, interruption: Interruption | None = None, was_advised: bool = False) -> Ran:
         """`row` is that of `Command`."""

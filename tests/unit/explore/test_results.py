@@ -7,6 +7,7 @@ from tests.explore.history import Ran
 from tests.explore.judges import Finding
 from tests.explore.results import Outcome, claim, exit_code_of, summary
 from tests.explore.scenario import Scenario
+from tests.explore.session import NotPlayed
 from topologies.errors import ExitCode, UsageError
 
 STOP, BOTH = Scenario.read("steps: [stop primary]"), Scenario.read("steps: [stop primary, run repair]")
@@ -57,6 +58,15 @@ def test_a_scenario_that_cannot_be_played_is_unknown(monkeypatch, tmp_path) -> N
     monkeypatch.setattr(run, "play", lambda *_: 1 / 0)
     assert run.outcome_of(STOP, run.THIS_CHECKOUT, tmp_path).word == "unknown"
     assert "ZeroDivisionError" in (tmp_path / "traceback.log").read_text()
+
+
+@pytest.mark.parametrize(("code", "word"), [(ExitCode.BROKEN, "failed"), (None, "failed"), (ExitCode.UNREACHABLE, "unknown")])
+def test_a_first_up_that_breaks_is_a_finding(monkeypatch, tmp_path, code, word) -> None:
+    def play(*_):
+        raise NotPlayed("no stack", Ran("up", code))
+
+    monkeypatch.setattr(run, "play", play)
+    assert run.outcome_of(STOP, run.THIS_CHECKOUT, tmp_path).word == word
 
 
 def test_only_a_run_in_which_all_passed_ends_with_0() -> None:

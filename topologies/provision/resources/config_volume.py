@@ -10,7 +10,7 @@ import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
 from topologies.hosts.container import IMAGE_VOLUME
-from topologies.plan.config_files import CONFIG, files_on_host, shared_files
+from topologies.plan.config_files import CONFIG, shared_files
 from topologies.plan.nodes import Plan
 from topologies.providers import FilesProvider
 from topologies.provision.resources.docker_hosts import HostResources, delayed, label_args
@@ -36,14 +36,12 @@ def config_files(
     guards: Sequence[pulumi.Resource] = (),
     inventory: pulumi.Output[dict[str, Any]] | None = None,
 ) -> Files:
-    """The shared scripts, and those of `files` that the nodes on a Docker host need. The carrier waits for `guards`.
+    """The shared scripts and `files`, on a volume of a Docker host. The carrier waits for `guards`.
 
     The planned `inventory` is only stored. No node starts before this resource exists, so commands find every node by it, even
     if the update fails before the stack has outputs.
     """
-    complete: pulumi.Output[dict[str, str]] = pulumi.Output.secret(
-        files.apply(lambda known: shared_files() | files_on_host(plan, docker_host, known))
-    )
+    complete: pulumi.Output[dict[str, str]] = pulumi.Output.secret(files.apply(lambda known: shared_files() | known))
     props: dict[str, Any] = {
         "stack": plan.stack,
         "volume": host.config.name,

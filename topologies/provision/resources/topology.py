@@ -21,7 +21,7 @@ from pulumi.dynamic import Resource
 from topologies.endpoint.files import endpoint_files
 from topologies.plan import outputs
 from topologies.plan.certificates import NodeCertificates, certified_names
-from topologies.plan.config_files import stack_files
+from topologies.plan.config_files import files_on_host, stack_files
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.providers import (
@@ -291,7 +291,10 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     # The carrier's labels record this update's target for the next one, so a refused update must not replace it.
     guards = [credentials] if args.existing else []
     stored = {next(iter(hosts)): declared}  # one copy in the state is enough
-    configurations = [config_files(plan, name, host, all_files, parent, guards, stored.get(name)) for name, host in hosts.items()]
+    configurations = [
+        config_files(plan, name, host, all_files.apply(partial(files_on_host, plan, name)), parent, guards, stored.get(name))
+        for name, host in hosts.items()
+    ]
     # Once for all gates: `Output.all` makes an output of every single value in it.
     stack = pulumi.Output.all(inventory=declared, credentials=passwords, surge=_surge(plan), image=plan.image)
     return _Foundation(
