@@ -190,6 +190,17 @@ yield_to_newer_copy() {
     [ "$kind" != nameless ] || keep_nameless_files
 }
 
+# For a node that starts as a replica, with an empty or older volume, although the sentinels name it as primary.
+# They replace a primary that answers as a replica 20 s later than a silent one, so no server starts here until they have.
+yield_to_sentinels() {
+    local views
+    [ "$(majority_of "$(reply_seconds=1 named_by_sentinels)")" = "$ADDRESS" ] || return 0
+    views=$(copy_views "$PEERS")
+    first_in "$views" ^synced >/dev/null && ! first_in "$views" ^primary >/dev/null || return 0
+    say "the sentinels name this node as primary, but its volume is not that of a primary: waiting for a successor"
+    await "$FAILOVER_BOUND_SECONDS" is_replaced || say "no failover after $FAILOVER_BOUND_SECONDS s: starting as a replica"
+}
+
 # With keys and without nodes.conf, a server claims their slots as a cluster of its own. That is of use only while no other node serves them.
 keep_nameless_files() {
     local peer nodes=''

@@ -203,6 +203,7 @@ settle_role() {
     # A restore has stopped all others, so for one start there is nobody to ask and nobody to wait for.
     [ ! -e "$DATA/restored" ] || restored=yes
     [ -n "$restored" ] || yield_to_newer_copy
+    [ -n "$restored" ] || [ "$TOPOLOGY" != sentinel ] || is_standby || was_primary || yield_to_sentinels
     if [ "$TOPOLOGY" = cluster ]; then
         adopt_forgotten_promotion
         [ -n "$restored" ] || ! was_primary || held=yes

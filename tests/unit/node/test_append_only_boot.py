@@ -62,6 +62,7 @@ say() { :; }; replace() { printf '%s\\n' "$2" > "$1"; }
 primary_elsewhere() { echo $ELSEWHERE; }
 withholding_lines() { :; }
 yield_to_newer_copy() { touch "$DATA/waited"; }
+yield_to_sentinels() { :; }
 own_lines() { :; }
 settle_role; cp "$DATA/server.conf" "$DATA/first"; [ ! -e "$DATA/waited" ] || touch "$DATA/waited-first"
 settle_role

@@ -106,6 +106,38 @@ def test_a_log_that_was_switched_off_by_hand_is_older_than_a_replica(node) -> No
     assert not node.starts()
 
 
+NAMED = """
+SENTINELS='s1 s2 s3' SENTINEL_PORT=26379 SERVICE=main
+is_standby() { false; }
+settle_append_only() { :; }
+write_server_conf() { echo "starts after $now s"; }
+now_ms() { echo $((now * 1000)); }
+"""
+
+
+def name_as_primary(node: Node, address: str) -> None:
+    for sentinel in ("s1", "s2"):
+        node.write(f"{sentinel}.SENTINEL.get-master-addr-by-name", f"{address}\n6379\n")
+
+
+@pytest.mark.parametrize("role_file", ["", f"replicaof {SECOND} 6379\n"], ids=["blank", "rolled back"])
+def test_a_named_primary_that_would_start_as_a_replica_waits_for_its_successor(node, role_file: str) -> None:
+    node.write("data/server.conf", role_file)
+    node.replica()
+    name_as_primary(node, ME)
+    assert f"starts after {BOUND_SECONDS} s" in node.run(f"{NAMED}settle_role").stdout, "without a failover"
+    assert "starts after 1 s" in node.run(f'{NAMED}is_replaced() {{ [ "$now" -ge 1 ]; }}; settle_role').stdout
+
+
+@pytest.mark.parametrize(("named", "down_seconds", "third"), [(THIRD, 1, ""), (ME, -1, ""), (ME, 1, "role:master\r\n")])
+def test_a_blank_node_does_not_wait_for_a_failover_that_is_not_due(node, named: str, down_seconds: int, third: str) -> None:
+    node.write("data/server.conf", "")
+    node.replica(down_seconds=down_seconds)
+    node.write(f"{THIRD}.INFO.persistence", third)
+    name_as_primary(node, named)
+    assert node.run(f"{NAMED}settle_role").stdout == "starts after 0 s\n"
+
+
 def test_files_of_unknown_age_are_served(node) -> None:
     node.replica(history=UNSEEN)
     assert node.starts("rm -r data/histories")
