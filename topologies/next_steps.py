@@ -60,6 +60,7 @@ class Remedy(Enum):
     RESTORE_WITH_LOSS = "restore --accept-loss", "the data that the stack holds"
     ABANDON_RESTORE = "restore --abandon", "the restore"
     CREATE_BACKUP = "backup create"
+    REHEARSE_BACKUP = "backup rehearse"
     ACCEPT_BACKUP = "backup accept"
     PRUNE_BACKUPS = "backup prune"
     STORE_SECRET = "backup secret"  # noqa: S105 - the name of a command

@@ -226,10 +226,7 @@ def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
 def _agents(facts: Facts, _problems: Sequence[Problem]) -> Found:
     up, test = Remedy.UP(facts.stack), Remedy.TEST_ALERTS(facts.stack, first="correct the receiver")
     for message in map(as_message, facts.backups):
-        if any(step.remedy is Remedy.UP for step in message.advice):  # the agent does not run
-            yield PlainProblem("backup", (), message.reason), message.advice
-        else:
-            yield PlainProblem("backup", (), message), [Remedy.CHECK_BACKUPS(facts.stack)]
+        yield PlainProblem("backup", (), message.reason), message.advice or [Remedy.CHECK_BACKUPS(facts.stack)]
     yield from ((PlainProblem("alerts_undelivered", (), text), [test]) for text in facts.undelivered)
     if facts.unwatched:
         yield PlainProblem("unwatched", (), f"no alert can come: {facts.unwatched}"), [up]

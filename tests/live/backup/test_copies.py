@@ -7,7 +7,9 @@ import pytest
 
 from tests.live.backup.test_archive_agent import in_repository
 from tests.live.contents import contents, fill_all_types
+from tests.live.following import follow
 from tests.live.harness import Stack, fresh_name, throw_away_stack
+from topologies.next_steps import Remedy
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -54,13 +56,13 @@ def test_a_rehearsal_that_fails_turns_the_stack_red_and_leaves_nothing_behind(st
     in_repository(stack, "mv /repository/data /repository/away; mkdir /repository/data")
     try:
         stack.script("backup", "rehearse").failed(10).says("the rehearsal of backup", "failed")
-        stack.script("status").failed(10).says("the last rehearsal failed")
+        status = stack.script("status").failed(10).says("the last rehearsal failed")
         assert [name for name in stack.leftovers() if "rehearsal" in name] == []
     finally:
         in_repository(
             stack, "cp -a /repository/data/. /repository/away; rm -r /repository/data; mv /repository/away /repository/data"
         )
-    stack.script("backup", "rehearse").ok()
+    follow(Remedy.REHEARSE_BACKUP, status, stack.env).ok()
     stack.script("status").ok()
 
 

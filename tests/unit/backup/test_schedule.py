@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from tests.unit.cluster_views import formed
 from topologies.backup.agent.health import judge
 from topologies.backup.agent.schedule import is_due, next_after, rehearsal_due, served_until
 from topologies.backup.agent.tasks import AgentState, Task
@@ -16,6 +17,8 @@ from topologies.backup.repository.home import BackupHome
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands import backup as backup_script
 from topologies.errors import UsageError
+from topologies.health.diagnosis import diagnose
+from topologies.health.facts import Facts
 from topologies.spec.fields.backup import BackupSettings
 
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -74,7 +77,25 @@ def test_failures_old_backups_and_failed_proofs_are_problems() -> None:
     assert "the disk is full" in health({**SUCCESS, "last_failure": failed}).problems[0]
     assert "rpo_seconds is 3600" in health(SUCCESS, rpo_seconds=3600).problems[0]
     rehearsal = {"id": "x", "state": "failed", "at": 0, "reason": "no key came back"}
-    assert "the last rehearsal failed: no key came back" in health({**SUCCESS, "last_rehearsal": rehearsal}).problems
+    assert "the last rehearsal failed: no key came back" in health({**SUCCESS, "last_rehearsal": rehearsal}).problems[0]
+
+
+@pytest.mark.parametrize(
+    ("noted", "objectives", "command"),
+    [
+        ({"last_failure": {"at": 0, "reason": "shard 1 cannot be read"}}, {}, "create"),
+        ({"last_success": {"id": "x", "at": NOON.timestamp() + 3600}}, {}, "create"),
+        ({}, {"rpo_seconds": 3600}, "create"),
+        ({}, {"rehearsal_hours": 24}, "rehearse"),
+        ({"last_rehearsal": {"state": "failed", "at": 0, "reason": "no key came back"}}, {}, "rehearse"),
+        ({"last_verification": {"state": "failed", "at": 0, "reason": "a file is damaged"}}, {}, "check"),
+        ({"last_success": {**SUCCESS["last_success"], "suspicion": "0 keys, down from 1,000"}}, {}, "check"),
+    ],
+)
+def test_status_advises_the_command_that_ends_a_problem_or_else_a_check(noted, objectives, command) -> None:
+    cluster = formed()
+    found = diagnose(Facts(cluster.inventory, cluster.observe(), backups=health(SUCCESS | noted, **objectives).problems))
+    assert [step.command() for step in found.advice] == [f"redis-topologies backup {command} --stack shop"]
 
 
 def test_a_backup_that_is_dated_later_than_now_turns_the_stack_red_until_the_next_one() -> None:

@@ -8,12 +8,18 @@ from typing import Any
 from topologies.backup.agent.schedule import REHEARSAL_GRACE, is_ahead, rehearsal_due
 from topologies.backup.agent.tasks import AgentState, Step
 from topologies.backup.repository.suspect_backups import explain_suspect
+from topologies.next_steps import Remedy, advised
 from topologies.spec.fields.backup import BackupSettings
+
+SOLVED = "when that is solved"
 
 
 @dataclass(frozen=True)
 class BackupHealth:
-    """The health of a stack's backups. `problems` turn `status` red; `hints` do not."""
+    """The health of a stack's backups. `problems` turn `status` red; `hints` do not.
+
+    A problem that lasts until a command is run is a `Message` with that advice.
+    """
 
     summary: str
     problems: tuple[str, ...] = ()
@@ -28,7 +34,8 @@ def judge(
 
     `zone` is the time zone of the schedules. Containers know only the zone that came with their request.
     """
-    problems, hints = [], []
+    problems: list[str] = []
+    hints = []
     success, failure = status.get("last_success"), status.get("last_failure")
     parts = [f"last {success['id']}, {age(now, success['at'])} old" if success else "none yet"]
     if settings.point_in_time:
@@ -38,26 +45,27 @@ def judge(
     if agent.get("next"):
         parts.append(f"next {datetime.fromisoformat(agent['next']).isoformat(timespec='minutes')}")
     if failure:
-        problems.append(f"the last backup failed {age(now, failure['at'])} ago: {failure['reason']}")
+        failed = f"the last backup failed {age(now, failure['at'])} ago: {failure['reason']}"
+        problems.append(advised(failed, Remedy.CREATE_BACKUP(stack, when=SOLVED)))
     if success and success.get("suspicion"):
-        problems.append(explain_suspect(stack, success["id"], success["suspicion"]))
+        # As plain text, because only a person can tell whether to accept it.
+        problems.append(str(explain_suspect(stack, success["id"], success["suspicion"])))
     problems += _failing_steps(agent)
     limit = settings.objectives.rpo_seconds
     if success and is_ahead(datetime.fromtimestamp(success["at"], UTC), now):
-        problems.append(
-            f"the clock went back: {success['id']} is dated later than now; redis-topologies backup create --stack {stack}"
-        )
+        problems.append(advised(f"the clock went back: {success['id']} is dated later than now", Remedy.CREATE_BACKUP(stack)))
     if limit and success and now.timestamp() - success["at"] > limit:
-        problems.append(f"the newest backup is {age(now, success['at'])} old, backup.objectives.rpo_seconds is {limit:g}")
+        too_old = f"the newest backup is {age(now, success['at'])} old, backup.objectives.rpo_seconds is {limit:g}"
+        problems.append(advised(too_old, Remedy.CREATE_BACKUP(stack)))
     lines, overdue = _rehearsal(
         settings, status.get("last_rehearsal"), AgentState.of_data(agent).since, now, zone or settings.zone
     )
     parts += lines
-    problems += [f"{why}: run redis-topologies backup rehearse --stack {stack}" for why in overdue]
-    for kind in ("verification", "rehearsal"):
+    problems += [advised(why, Remedy.REHEARSE_BACKUP(stack)) for why in overdue]
+    for kind, advice in (("verification", ()), ("rehearsal", (Remedy.REHEARSE_BACKUP(stack, when=SOLVED),))):
         last = status.get(f"last_{kind}")
         if last and last["state"] != "passed":
-            problems.append(f"the last {kind} failed: {last['reason']}")
+            problems.append(advised(f"the last {kind} failed: {last['reason']}", *advice))
     if success and not status.get("exported"):
         hints.append(f"nobody can read the backups without this machine: redis-topologies backup export-key --stack {stack}")
     return BackupHealth(", ".join(parts), tuple(problems), tuple(hints))
