@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
+from topologies.converge.cluster import shard_primary
 from topologies.converge.converge import refuse_strangers
 from topologies.converge.silent_nodes import given_up, hangs
 from topologies.errors import ToolkitError, Unreachable
@@ -38,6 +39,14 @@ class CloserLook:
     def ids(self) -> dict[str, str]:
         """The cluster id of each node that answers."""
         return {name: view.my_id for name, view in self.slots.views.items()}
+
+    @property
+    def idle(self) -> tuple[str, ...]:
+        """The primaries without slots and keys whose shard has another primary. None while a node is silent."""
+        if len(self.slots.views) < len(self.slots.inventory.data_nodes):
+            return ()
+        bare = (name for name, view in self.slots.views.items() if view.me.is_primary and not view.slots)
+        return tuple(name for name in bare if not self.slots.observation.of(name).keys and shard_primary(self.slots, name))
 
 
 def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:

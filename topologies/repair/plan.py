@@ -10,7 +10,7 @@ The order makes sure that no step deletes the only copy of a key:
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, get_args
 
 from topologies.converge.actions import Action, Word
 from topologies.health.diagnosis import Diagnosis
@@ -31,10 +31,10 @@ from topologies.repair.problem_types import (
 from topologies.servers.replies import ranges_of
 from topologies.stack.inventory import Inventory
 
-Stage = Literal["restart", "takeover", "yield", "meet", "assign", "convince", "home", "finish", "forget", "functions", "converge"]
-ORDER: tuple[Stage, ...] = (
-    "restart", "takeover", "yield", "meet", "assign", "convince", "home", "finish", "forget", "functions", "converge",
-)  # fmt: skip
+Stage = Literal[
+    "restart", "takeover", "yield", "meet", "assign", "convince", "roles", "home", "finish", "forget", "functions", "converge",
+]  # fmt: skip
+ORDER: tuple[Stage, ...] = get_args(Stage)
 
 RepairableProblem = ClusterProblem | LibraryDifference
 
@@ -64,9 +64,13 @@ class RepairPlan:
 
 
 def plan_repair(
-    problems: Sequence[RepairableProblem], inventory: Inventory, ids: Mapping[str, str], accept_loss: bool = False
+    problems: Sequence[RepairableProblem],
+    inventory: Inventory,
+    ids: Mapping[str, str],
+    accept_loss: bool = False,
+    idle: Sequence[str] = (),
 ) -> RepairPlan:
-    """The steps for problems; `ids` gives the cluster id of each node that answers.
+    """The steps for problems; `ids` gives the cluster id of each node that answers, and `idle` nodes should be replicas.
 
     Nothing is done while two clusters are connected, and only takeovers while slots have no primary: what looks wrong then may be
     right again afterwards. A server that hangs is restarted in any case.
@@ -89,6 +93,9 @@ def plan_repair(
             steps += _steps(problem, inventory, ids)
     if unfinished := [problem for problem in considered if isinstance(problem, UnfinishedSlotMove | InterruptedReshard)]:
         steps.append(_finish(unfinished))
+    needs_writes = any(ORDER.index(step.stage) > ORDER.index("roles") for step in steps)
+    if idle and needs_writes and inventory.declared.replication.min_replicas_to_write:
+        steps.append(Step("roles", f"primaries need replicas to accept writes, so that role goes to {', '.join(idle)}"))
     return RepairPlan(tuple(sorted(steps, key=lambda step: ORDER.index(step.stage))), tuple(held_back))
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.converge.actions import act
-from topologies.converge.converge import converge, refuse_strangers
+from topologies.converge.converge import converge, reach_shape, refuse_strangers
 from topologies.converge.functions import copy_functions
 from topologies.converge.hand_back import hand_back
 from topologies.converge.lost_data import settle_lost_data
@@ -161,7 +161,7 @@ class _ClusterRepair:
             may_start = after_takeover and any(isinstance(problem, UnreachableNode) for problem in latest.problems)
             if waited >= max(_patience(latest), START_SECONDS if may_start else 0.0):
                 if structural := (*latest.problems, *library_differences(observation, inventory)):
-                    return Assessment(structural, plan_repair(structural, inventory, latest.ids, self._accept_loss))
+                    return Assessment(structural, plan_repair(structural, inventory, latest.ids, self._accept_loss, latest.idle))
                 if waited >= SETTLE_SECONDS or not shape_problems(observation, inventory):
                     return _assess_by_diagnosis(self._fleet, self._access, observation)
             time.sleep(POLL_SECONDS)
@@ -201,6 +201,8 @@ class _ClusterRepair:
             return [step.text for step in steps]
         if stage == "converge":
             return _converge(self._access, steps[0], self._report)
+        if stage == "roles":  # the lock is a key, which a primary without its replicas refuses
+            return reach_shape(self._fleet, self._access, self._report)[0]
         if stage == "restart":
             return self._restart([step.restart for step in steps if step.restart])
         with self._locked(steps):

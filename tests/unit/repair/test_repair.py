@@ -281,6 +281,16 @@ def test_a_forgotten_node_is_met_again() -> None:
     ]
 
 
+@pytest.mark.parametrize(("least", "expected"), [(0, ["meet", "home"]), (1, ["meet", "roles", "home"])])
+def test_a_blank_node_becomes_a_replica_before_the_first_write_that_needs_one(least, expected) -> None:
+    inventory = inventory_of("cluster", shards=3, replicas=1, replication={"min_replicas_to_write": least})
+    states = formed(INVENTORY) | {"node-1-2": blank_member(INVENTORY, "node-1-2")}
+    seen = picture(states, {TWO: {5: 2}})
+    assert seen.idle == ("node-1-2",)
+    assert list(dict.fromkeys(stages(plan_repair(seen.problems, inventory, seen.ids, idle=seen.idle)))) == expected
+    assert picture(states | {"node-2-2": silent("node-2-2")}).idle == ()
+
+
 def test_an_id_that_is_gone_is_forgotten_and_a_living_stranger_stops_everything() -> None:
     states = formed(INVENTORY)
     line = view_of(states[ONE]).knows(identifier(TWO))
