@@ -92,13 +92,11 @@ class Application:
         declared = {node.container for site in self._sites.all for node in site.known.inventory.data_nodes}
         return {container: keys for container, keys in self._copies.items() if container in declared}
 
-    def last_batches(self) -> dict[NodeEntry, int]:
-        """The newest batch that each answering data node of the live site holds."""
+    def batches(self) -> dict[NodeEntry, set[int]]:
+        """The batches that each answering data node of the live site holds."""
         site, copies = self._sites.live, self.copies()
         nodes = [site.known.inventory.node(node.name) for node in site.answering() if node.info]
-        return {
-            node: max((int(key[1:].partition(":")[0]) for key in copies.get(node.container, ())), default=0) for node in nodes
-        }
+        return {node: {int(key[1:].partition(":")[0]) for key in copies.get(node.container, ())} for node in nodes}
 
     def write(self, count: int = BATCH) -> Keys:
         """Offer new keys, and return those that are confirmed: in the primary's append-only file, or on all its replicas."""

@@ -90,7 +90,7 @@ class Session:
     def type(self, line: str, row: FaultKind | None, interruption: Interruption | None = None, was_advised: bool = False) -> Ran:
         """`row` is that of `Command`."""
         command, inventory, at = shlex.split(line)[1], self.sites.live.known.inventory, self.traffic.now()
-        batches = self.application.last_batches() if was_advised and gives_up_data(line) else {}
+        batches = self.application.batches() if was_advised and gives_up_data(line) else {}
         self.accidents.is_down |= command == "down"
         ran, _ = self._terminal.type(line, interruption)
         self.accidents.is_down &= (command, ran.code) != ("up", ExitCode.OK)
@@ -108,11 +108,11 @@ class Session:
         return ran
 
     def _newer_copy(self, before: dict) -> str:
-        """A node that had a newer batch of keys than its shard's primary has now."""
-        now = self.application.last_batches() if before else {}
+        """A node that had all batches of keys that its shard's primary has now, and more. Of diverged copies, none is newer."""
+        now = self.application.batches() if before else {}
         primaries = {node.name for node in self.sites.live.primaries()} if before else set()
-        chosen = {node.shard: batch for node, batch in now.items() if node.name in primaries}
-        return next((node.name for node, batch in before.items() if batch > chosen.get(node.shard, inf)), "")
+        chosen = {node.shard: held for node, held in now.items() if node.name in primaries}
+        return next((node.name for node, held in before.items() if held > chosen.get(node.shard, held)), "")
 
     def look(self, site: Site) -> tuple[Ran, str]:
         at = self.traffic.now()
