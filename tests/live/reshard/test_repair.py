@@ -112,6 +112,19 @@ def test_slots_left_half_moved_by_hand_are_moved_to_their_end(stack: Stack, acce
     assert lost(access, ledger) == []
 
 
+def test_a_primary_that_needs_a_replica_gets_it_back_before_keys_move(start) -> None:
+    stack = start({**SPEC, "replication": {"backlog": "8mb", "min_replicas_to_write": 1}})
+    access = stack.access()
+    ledger, live = fill(access, "kept", KEYS), look(access)
+    (slot,) = slots_with_keys(live, TWO, 1)
+    with Fleet(access) as fleet:
+        open_slot(fleet, live, TWO, ONE, slot)
+        order(fleet, "node-1-2", "CLUSTER", "RESET", "HARD")
+    assert f"node-1-2 becomes a replica of {ONE}" in repaired(stack, "open", at_rest=False)["did"]
+    assert assert_whole(access).owners[slot] == ONE
+    assert lost(access, ledger) == []
+
+
 def test_a_move_whose_mover_was_killed_goes_on(stack: Stack, access: Access, ledger: Ledger) -> None:
     kill_in_the_middle(access, {"3": 0.0})
     repaired(stack, "interrupted", left=("too_few_voters",))  # the move empties one of three shards
