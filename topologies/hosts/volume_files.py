@@ -4,11 +4,13 @@ import dataclasses
 import io
 import tarfile
 from collections.abc import Sequence
+from contextlib import suppress
 
 import docker
 from docker.errors import NotFound
 from docker.models.containers import Container
 
+from topologies.errors import Unreachable
 from topologies.hosts import owned_objects
 from topologies.hosts.container import ContainerDescription, Mount, temporary_container
 from topologies.hosts.engine_state import EngineState, FoundVolume, stack_of
@@ -20,6 +22,8 @@ VOLUME_READER = "volume-reader"
 FOLDER = "/volumes"
 VOLUMES_AT_ONCE = 8
 """Volumes per reader container. Creating a container is slow, but Docker remounts all its volumes for every file read."""
+READS = 5
+"""Attempts to read a file that changes meanwhile."""
 LEFT = "left the stack\n"
 """Replaces the content of the identity file when a node has left; see `left_volumes.py`."""
 
@@ -52,14 +56,20 @@ def declared_maxmemory(client: docker.DockerClient, state: EngineState, plan: Pl
 
 
 def read_from(container: Container, path: str, folder: str = DATA) -> str | None:
-    """A text file of a container, which need not run."""
-    try:
-        chunks, _ = container.get_archive(f"{folder}/{path}")
-    except NotFound:
-        return None
-    with tarfile.open(fileobj=io.BytesIO(b"".join(chunks))) as archive:
-        member = archive.extractfile(path.rpartition("/")[2])
-        return member.read().decode() if member else None
+    """A text file of a container, which need not run; None if it does not exist. Raises Unreachable.
+
+    Docker finds the file, measures it and reads it in three steps. If the file is removed or gets shorter between them, the
+    archive is empty or breaks off, and is fetched again. A file that gets longer in that instant is cut at its former size.
+    """
+    for _ in range(READS):
+        try:
+            chunks, _stat = container.get_archive(f"{folder}/{path}")
+        except NotFound:
+            return None
+        with suppress(KeyError, tarfile.ReadError), tarfile.open(fileobj=io.BytesIO(b"".join(chunks))) as archive:
+            member = archive.extractfile(path.rpartition("/")[2])
+            return member.read().decode() if member else None
+    raise Unreachable(f"{folder}/{path} of {container.name} changed each time that Docker read it; run the command again")
 
 
 def any_image(state: EngineState, plan: Plan) -> str | None:

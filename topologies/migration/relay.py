@@ -29,6 +29,7 @@ from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Po
 from topologies.hosts.docker_client import docker_client
 from topologies.hosts.images.node_images import engine_for
 from topologies.hosts.remote_engine import require_local_engine
+from topologies.hosts.volume_files import read_from
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_server import Login, SourceServer
@@ -342,14 +343,8 @@ def relay_containers(stack: str, purpose: str) -> dict[int, Container]:
 
 def read_file(container: Container, name: str) -> dict[str, Any] | None:
     """Read a file from a relay's container; None if it does not exist."""
-    try:
-        stream, _ = container.get_archive(f"/{FOLDER}/{name}")
-    except NotFound:
-        return None
-    with tarfile.open(fileobj=io.BytesIO(b"".join(stream))) as packed:
-        member = packed.extractfile(name)
-        found: dict[str, Any] = json.loads(member.read()) if member else {}
-    return found
+    text = read_from(container, name, f"/{FOLDER}")
+    return None if text is None else json.loads(text)
 
 
 def write_file(container: Container, name: str, data: Mapping[str, Any]) -> None:

@@ -4,13 +4,24 @@ import io
 import tarfile
 from collections.abc import Iterator, Mapping
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from docker.errors import NotFound
 
 from tests.program.test_components import plan_of
+from topologies.errors import Unreachable
 from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
-from topologies.hosts.volume_files import VOLUMES_AT_ONCE, with_unused_volumes
+from topologies.hosts.volume_files import READS, VOLUMES_AT_ONCE, read_from, with_unused_volumes
+
+
+def archive_of(name: str, text: str) -> bytes:
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        member = tarfile.TarInfo(name)
+        member.size = len(text)
+        archive.addfile(member, io.BytesIO(text.encode()))
+    return packed.getvalue()
 
 
 class Engine:
@@ -36,12 +47,7 @@ class Engine:
         text = self.files.get(self._mounted[folder])
         if text is None or name != "identity":
             raise NotFound("no such file")
-        packed = io.BytesIO()
-        with tarfile.open(fileobj=packed, mode="w") as archive:
-            member = tarfile.TarInfo(name)
-            member.size = len(text)
-            archive.addfile(member, io.BytesIO(text.encode()))
-        return iter([packed.getvalue()]), None
+        return iter([archive_of(name, text)]), None
 
     def remove(self, force: bool, v: bool) -> None:
         self.removed += force and v
@@ -70,3 +76,19 @@ def test_nothing_is_created_when_there_is_nothing_to_read() -> None:
     plan, engine = plan_of("cluster"), Engine({})
     with_unused_volumes(engine, EngineState("", images={plan.image: "sha256:1"}), plan)  # type: ignore[arg-type]
     assert engine.created == []
+
+
+WHOLE = archive_of("identity", "stack=shop\n")
+REMOVED, SHORTENED = bytes(2 * tarfile.BLOCKSIZE), WHOLE[: tarfile.BLOCKSIZE + 4]
+"""What Docker sends for a file that was removed, or replaced by a shorter one, after it had been found."""
+
+
+@pytest.mark.parametrize("torn", [REMOVED, SHORTENED], ids=["removed", "shortened"])
+def test_a_file_that_changes_while_docker_reads_it_is_read_again(torn):
+    def container(*answers):
+        return Mock(get_archive=Mock(side_effect=answers))
+
+    assert read_from(container(([torn], None), ([WHOLE], None)), "identity") == "stack=shop\n"
+    assert read_from(container(([torn], None), NotFound("no such file")), "identity") is None
+    with pytest.raises(Unreachable, match="run the command again"):
+        read_from(container(*[([torn], None)] * READS), "identity")
