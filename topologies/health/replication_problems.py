@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from topologies.health.observation import NodeState, Observation, SentinelView
+from topologies.health.observation import NodeState, Observation, SentinelView, declared_min_replicas
 from topologies.health.problem_types import PlainProblem, Problem, StackState
 from topologies.health.shards import live_shards
 from topologies.plural import plural
@@ -17,7 +17,9 @@ def replication_problems(observation: Observation, inventory: Inventory) -> Iter
     (shard,) = live_shards(observation, inventory).values()
     data = [observation.of(name) for name in shard.nodes]
     if len(shard.primaries) > 1:
-        accepting = [node for node in data if node.is_primary and not node.unconfirmed]
+        needed = int(declared_min_replicas(inventory))
+        confirmed = [node.replication for node in data if node.is_primary and not node.unconfirmed]
+        accepting = [link for link in confirmed if link and len(link.replicas) >= needed]
         doing = "primaries accept writes" if len(accepting) > 1 else "nodes are primary"
         text = f"{len(shard.primaries)} {doing}: {', '.join(shard.primaries)}"
         yield PlainProblem("several_primaries", shard.primaries, text)

@@ -84,6 +84,12 @@ def test_two_primaries_are_named() -> None:
     assert (found.state, found.reasons) == (StackState.DEGRADED, ("2 primaries accept writes: node-1, node-2",))
 
 
+def test_a_second_primary_that_lacks_the_replicas_it_needs_is_not_said_to_accept_writes():
+    strict = inventory_of("replication", replication={"min_replicas_to_write": 1})
+    found = judge(strict, replicated(strict) | {"node-2": primary("node-2", 10, 100)})
+    assert found.reasons == ("2 nodes are primary: node-1, node-2",)
+
+
 def test_a_dead_primary_is_down_and_a_silent_one_that_is_followed_is_not() -> None:
     dead = {"node-2": replica("node-2", REPLICATION.node("node-1").address, up=False)}
     alive = {"node-2": replica("node-2", REPLICATION.node("node-1").address, up=True)}
