@@ -6,10 +6,13 @@
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+from topologies.errors import ToolkitError
 from topologies.health.facts import Facts
 from topologies.health.gather import gather
 from topologies.health.observation import Observation, look
+from topologies.health.problems import find_problems
 from topologies.hosts.kept_files import REVIEW_SECONDS, list_kept_files
+from topologies.reshard.journal import Journal
 from topologies.servers.node_connections import Fleet, link_age
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
@@ -32,12 +35,25 @@ def _new_links(fleet: Fleet, observation: Observation) -> dict[str, tuple[str, s
     return {name: (links[name].replication_id, links[name].promoted_from) for name in new}
 
 
+def _with_stopped_move(fleet: Fleet, facts: Facts) -> Facts:
+    """Read the journal of a whole cluster. In any other, the move could not go on, or its open slots are a problem already."""
+    if facts.inventory.topology != "cluster" or find_problems(facts.observation, facts.inventory):
+        return facts
+    journal = Journal(fleet, facts.inventory)
+    journal.start_at(facts.observation)
+    try:
+        move = journal.stopped_move()
+    except ToolkitError as error:
+        return replace(facts, notes=(*facts.notes, f"it is unknown whether a move of slots has stopped: {error}"))
+    return replace(facts, stopped_move=f"a move of slots ({move.goal}), begun at {move.since}, has stopped") if move else facts
+
+
 def examine(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     inventory, declared = access.inventory, access.inventory.declared
     with ThreadPoolExecutor(1) as pool:
         answering = [node.name for node in observation.answering]
         kept = pool.submit(list_kept_files, inventory, answering, _new_links(fleet, observation))
-        facts = gather_sites(fleet, access, observation)
+        facts = _with_stopped_move(fleet, gather_sites(fleet, access, observation))
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     # These imports are slow, and not every stack needs them.
     if declared.backup.needs_agent:

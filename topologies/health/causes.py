@@ -217,6 +217,13 @@ def _exposed_to_host_loss(facts: Facts, _problems: Sequence[Problem]) -> Found:
             yield problem, [spread]
 
 
+def _stopped_move(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    if facts.stopped_move:
+        resume = Remedy.RESUME_RESHARD(facts.stack, when="to continue it")
+        abort = Remedy.ABORT_RESHARD(facts.stack, when="to leave slots where they are")
+        yield PlainProblem("interrupted", (), facts.stopped_move), [resume, abort]
+
+
 def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
     for kept in (kept for kept in facts.kept if kept.is_undecided):
         advice = Remedy.MERGE_KEPT(facts.stack) if kept.has_data else Remedy.DISCARD_KEPT(facts.stack, kept.name)
@@ -257,6 +264,7 @@ PRECEDENCE = (
     Rule(_full_memory),
     Rule(_paused),
     Rule(_functions),
+    Rule(_stopped_move),
     Rule(_drift),
     Rule(_exposed_to_host_loss),
     Rule(_kept_files),

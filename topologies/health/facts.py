@@ -38,6 +38,7 @@ class Facts:
     `standby_decisions`: by node, the last decision of topologies/node/standby.sh. `backups` and `undelivered` describe what
     fails in the backup agent and in the receivers of alerts, and `unwatched` why no alert can come at all. `notes` are warnings,
     also about facts that could not be read. Without `judges_roles`, any node may be primary, wherever it runs and the URL leads.
+    `stopped_move` describes a move of slots that nobody continues; the parameters that it has changed are still in force.
     """
 
     inventory: Inventory
@@ -49,6 +50,7 @@ class Facts:
     container_drift: tuple["Drift", ...] = ()
     misrouted: Mapping[str, str] = field(default_factory=dict)
     may_have_backups: bool = True
+    stopped_move: str = ""
     kept: tuple["KeptFiles", ...] = ()
     other_site: OtherSite | None = None
     standby_decisions: Mapping[str, str] = field(default_factory=dict)

@@ -23,7 +23,7 @@ from topologies import real_time as time
 from topologies.errors import Busy, InvalidInput, ToolkitError, Unreachable
 from topologies.health.observation import Observation, look
 from topologies.next_steps import Remedy
-from topologies.reshard.lease import KEY
+from topologies.reshard.lease import KEY, is_valid
 from topologies.reshard.slot_plan import Move
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import Reply, Slots, items, ranges_of, slots_in, text
@@ -158,9 +158,20 @@ class Journal:
 
     def read(self) -> JournalState:
         """The journal now; needs no lock."""
-        flat = items(self._call("HGETALL", KEY))
-        fields = {text(flat[i]): text(flat[i + 1]) for i in range(0, len(flat), 2)}
+        fields = self._read_fields()
         return _state(fields.get("journal", ""), fields.get("open", "[]"), fields.get("holder") if fields.get("token") else None)
+
+    def stopped_move(self) -> JournalEntry | None:
+        """The move in the journal, if no process continues it; needs no lock."""
+        fields = self._read_fields()
+        if not fields.get("journal"):
+            return None
+        is_leased = is_valid(fields.get("until"), text(self._call("INFO", "server")))
+        return None if is_leased and not is_dead(fields["token"].rpartition(":")[0]) else JournalEntry.load(fields["journal"])
+
+    def _read_fields(self) -> dict[str, str]:
+        flat = items(self._call("HGETALL", KEY))
+        return {text(flat[i]): text(flat[i + 1]) for i in range(0, len(flat), 2)}
 
     def delete(self) -> None:
         """Delete the journal and its lock, even if another process holds it."""

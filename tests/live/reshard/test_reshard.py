@@ -17,6 +17,7 @@ from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.next_steps import Remedy
+from topologies.reshard.journal import Journal, JournalEntry, timestamp
 from topologies.reshard.lease import KEY
 from topologies.reshard.move_slots import carry_out, resume
 from topologies.reshard.proposal import Proposal, propose
@@ -95,6 +96,18 @@ def test_nothing_new_begins_until_a_killed_move_is_aborted_or_resumed(access: Ac
     assert assert_whole(access).slots_of(owner) == []
     assert lost(access, ledger) == []
     stack.script("reshard").ok()
+
+
+def test_status_reports_a_move_that_has_stopped_with_no_slot_open(access: Access, stack: Stack) -> None:
+    with Fleet(access) as fleet:
+        journal = Journal(fleet, access.inventory)
+        journal.lock()
+        journal.write(JournalEntry(journal.holder, timestamp(), "an even spread", {}, {}))
+        assert journal.stopped_move() is None
+        journal.unlock(delete=False)
+    status = stack.script("status").failed(10).says("a move of slots (an even spread)", "has stopped")
+    follow(Remedy.RESUME_RESHARD, status, stack.env).ok()
+    assert "a move of slots" not in stack.script("status").text
 
 
 @pytest.mark.timed
