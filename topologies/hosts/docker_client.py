@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 import docker
 import requests
-from docker.errors import APIError, DockerException, TLSParameterError
+from docker.errors import APIError, DockerException, NotFound, TLSParameterError
 from docker.utils import kwargs_from_env
 from docker.utils.socket import frames_iter
 
@@ -155,6 +155,12 @@ class _Connection(docker.APIClient):
             if podman.EXEC_FORGOTTEN not in str(error.explanation):
                 raise
             return podman.KILLED_EXEC
+
+    def stats(self, container: Any, *arguments: Any, **options: Any) -> Any:
+        try:
+            return super().stats(container, *arguments, **options)
+        except ValueError:  # Docker answers with success and no body, which is not JSON
+            raise NotFound(f"{container} ended while its use of resources was measured") from None
 
     def update_container(self, container: Any, *arguments: Any, **changes: Any) -> Any:
         if self.is_podman and "restart_policy" not in changes:  # it would be reset (podman#29790)

@@ -1,9 +1,11 @@
 import socketserver
 import threading
+from contextlib import contextmanager
 from http.client import parse_headers
 from pathlib import Path
 
 import pytest
+from docker.errors import NotFound
 
 from topologies.errors import Unreachable
 from topologies.hosts.docker_client import docker_client
@@ -45,11 +47,9 @@ def test_an_invalid_ssh_address_is_named():
         docker_client("ssh://deploy@:22")
 
 
-def test_output_of_exec_that_arrives_with_the_headers_is_not_lost(tmp_path):
-    answers = [
-        b"HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n\1\0\0\0\0\0\0\2hi\2\0\0\0\0\0\0\1!",
-        b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 21\r\n\r\n{"ApiVersion":"1.41"}',
-    ]
+@contextmanager
+def engine_that_answers(folder, answer):
+    answers = [answer, b'HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 21\r\n\r\n{"ApiVersion":"1.41"}']
 
     class Engine(socketserver.StreamRequestHandler):
         def handle(self):
@@ -57,10 +57,22 @@ def test_output_of_exec_that_arrives_with_the_headers_is_not_lost(tmp_path):
             self.rfile.read(int(parse_headers(self.rfile).get("Content-Length", 0)))
             self.wfile.write(answers.pop())
 
-    with socketserver.UnixStreamServer(str(tmp_path / "engine"), Engine) as server:
+    with socketserver.UnixStreamServer(str(folder / "engine"), Engine) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        assert docker_client(f"unix://{tmp_path}/engine").api.exec_start("id") == b"hi!"
+        yield docker_client(f"unix://{folder}/engine").api
         server.shutdown()
+
+
+def test_output_of_exec_that_arrives_with_the_headers_is_not_lost(tmp_path):
+    answer = b"HTTP/1.1 101 UPGRADED\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n\1\0\0\0\0\0\0\2hi\2\0\0\0\0\0\0\1!"
+    with engine_that_answers(tmp_path, answer) as api:
+        assert api.exec_start("id") == b"hi!"
+
+
+def test_a_container_that_ends_while_it_is_measured_is_not_found(tmp_path):
+    answer = b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+    with engine_that_answers(tmp_path, answer) as api, pytest.raises(NotFound, match="job ended"):
+        api.stats("job", stream=False)
 
 
 def test_an_engine_that_stops_answering_is_named(tmp_path: Path) -> None:
