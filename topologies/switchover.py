@@ -26,6 +26,7 @@ from topologies.servers.elections import election_seconds, has_recent_election
 from topologies.servers.node_connections import Command, Fleet, Link, Refused
 from topologies.servers.replies import Replication, Reply, items, pairs, sentinel_entry
 from topologies.servers.replies import role as parse_role
+from topologies.servers.sentinel_hello import pass_on_primary
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.waiting import Wait, wait_until
 
@@ -65,7 +66,7 @@ class Switch:
 
 @dataclass(frozen=True)
 class Switched:
-    """The result; `took_seconds` is the time from the request until both sides confirmed it."""
+    """The result; `took_seconds` is the time from the request until both sides, and a sentinel if any, confirmed it."""
 
     shard: int
     old: str | None
@@ -173,6 +174,7 @@ def switchover(
             new = _promote_in_cluster(fleet, inventory, switch)
         elif sentinels_that_know(observation, inventory, switch.to.name):
             new = _promote_by_sentinel(fleet, inventory, switch)
+            _tell_sentinels(fleet, observation, inventory, new)
         else:
             _stop_watching(fleet, observation, inventory)
             new = _promote_directly(fleet, inventory, switch)
@@ -220,6 +222,12 @@ def _stop_watching(fleet: Fleet, observation: Observation, inventory: Inventory)
     for node in observation.nodes:
         if node.sentinel and node.sentinel.watched and inventory.sentinel:
             fleet.links[node.name].ask("SENTINEL", "REMOVE", inventory.sentinel.service)
+
+
+def _tell_sentinels(fleet: Fleet, observation: Observation, inventory: Inventory, new: NodeEntry) -> None:
+    watching = [node.name for node in observation.nodes if node.sentinel and node.sentinel.watched]
+    if inventory.sentinel:
+        pass_on_primary(fleet, watching, inventory.sentinel.service, new.address)
 
 
 def _outwait_elections(fleet: Fleet, inventory: Inventory, observation: Observation, shard: int, report: Report) -> bool:

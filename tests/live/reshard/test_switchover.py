@@ -1,4 +1,4 @@
-"""Switchovers of one shard in quick succession, each right after slots have moved."""
+"""Switchovers that the servers' own timing would delay."""
 
 import pytest
 
@@ -6,6 +6,7 @@ from tests.live.ledger import Load, lost
 from tests.smoke.checks import HANG_SECONDS
 from topologies.reshard.move_slots import carry_out
 from topologies.reshard.proposal import propose
+from topologies.servers.node_connections import Fleet
 from topologies.switchover import switchover
 
 
@@ -21,3 +22,15 @@ def test_a_replica_takes_over_again_while_it_remembers_its_last_election(start):
             stack.wait_healthy(access, HANG_SECONDS)
     assert primaries == ["node-1-2", "node-1-1", "node-1-2"]
     assert lost(access, load.ledger) == []
+
+
+def test_all_sentinels_name_the_successor_although_their_hello_messages_are_late(start):
+    access = start({"topology": "sentinel"}).access()
+    inventory, longer_than_unix_time_ms = access.inventory, 10**13
+    with Fleet(access, inventory.sentinels) as fleet:
+        for link in fleet.links.values():
+            link.ask("SENTINEL", "DEBUG", "publish-period", longer_than_unix_time_ms)
+        new = inventory.node(switchover(access).new)
+        for link in fleet.links.values():
+            assert link.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", inventory.sentinel.service)[0] == new.address
+            assert len(link.ask("SENTINEL", "SENTINELS", inventory.sentinel.service)) == 2
