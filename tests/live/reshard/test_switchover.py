@@ -24,8 +24,9 @@ def test_a_replica_takes_over_again_while_it_remembers_its_last_election(start):
     assert lost(access, load.ledger) == []
 
 
-def test_all_sentinels_name_the_successor_although_their_hello_messages_are_late(start):
-    access = start({"topology": "sentinel"}).access()
+@pytest.mark.parametrize("fields", [{}, {"tls": "required"}], ids=["plain", "tls"])
+def test_all_sentinels_name_the_successor_although_their_hello_messages_are_late(start, fields):
+    access = start({"topology": "sentinel", **fields}).access()
     inventory, longer_than_unix_time_ms = access.inventory, 10**13
     with Fleet(access, inventory.sentinels) as fleet:
         for link in fleet.links.values():
