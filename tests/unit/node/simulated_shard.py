@@ -196,6 +196,7 @@ def hand_over_in_python(shard, monkeypatch):
     shard.is_awaited = True
     monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links)))
     monkeypatch.setattr(switchover, "look", lambda *_: observed(inventory, states))
+    monkeypatch.setattr(switchover, "pass_on_primary", lambda *_: None)  # these sentinels do not talk to each other
     monkeypatch.setattr(waiting, "time", shard.clock)
     monkeypatch.setattr(switchover, "time", shard.clock, raising=False)
     with suppress(CheckFailed, Undetermined):
