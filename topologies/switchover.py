@@ -174,7 +174,7 @@ def switchover(
             new = _promote_in_cluster(fleet, inventory, switch)
         elif sentinels_that_know(observation, inventory, switch.to.name):
             new = _promote_by_sentinel(fleet, inventory, switch)
-            _tell_sentinels(fleet, observation, inventory, new)
+            _inform_sentinels(fleet, observation, inventory, new)
         else:
             _stop_watching(fleet, observation, inventory)
             new = _promote_directly(fleet, inventory, switch)
@@ -224,7 +224,7 @@ def _stop_watching(fleet: Fleet, observation: Observation, inventory: Inventory)
             fleet.links[node.name].ask("SENTINEL", "REMOVE", inventory.sentinel.service)
 
 
-def _tell_sentinels(fleet: Fleet, observation: Observation, inventory: Inventory, new: NodeEntry) -> None:
+def _inform_sentinels(fleet: Fleet, observation: Observation, inventory: Inventory, new: NodeEntry) -> None:
     watching = [node.name for node in observation.nodes if node.sentinel and node.sentinel.watched]
     if inventory.sentinel:
         pass_on_primary(fleet, watching, inventory.sentinel.service, new.address)

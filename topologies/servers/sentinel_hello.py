@@ -34,16 +34,16 @@ def pass_on_primary(fleet: Fleet, sentinels: Collection[str], service: str, addr
             return
     sender, port, epoch = max(informed.values(), key=lambda news: news[2])
 
-    def tell(link: Link) -> None:
+    def send_hello(link: Link) -> None:
         # A sentinel registers an unknown sender as one more sentinel, so the message names the sender as this one knows it.
         for peer in map(sentinel_entry, items(link.ask("SENTINEL", "SENTINELS", service))):
             if peer.fields.get("runid") == sender:
                 hello = f"{peer.address},{peer.port},{sender},{epoch},{service},{address},{port},{epoch}"
                 link.ask("PUBLISH", "__sentinel__:hello", hello)
 
-    for name, outcome in fleet.each(tell, [name for name in sentinels if name not in informed]).items():
+    for name, outcome in fleet.each(send_hello, [name for name in sentinels if name not in informed]).items():
         if isinstance(outcome, ToolkitError):
-            log.warning("%s was not told of the new primary: %s", name, outcome)
+            log.warning("%s did not get the new primary's address: %s", name, outcome)
 
 
 def _news(service: str, address: str, link: Link) -> tuple[str, str, int] | None:
