@@ -23,7 +23,15 @@ from topologies.stack.inventory import Access, parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.may_skip, pytest.mark.separate(seconds=100)]
 
-RELEASES = {"0.1": "44cd29e", "0.2": "a2e3d5a", "0.3": "9b60d1d9", "0.4": "da0b7378", "0.5": "b3c58c87", "0.5+": "db58cc28"}
+RELEASES = {
+    "0.1": "44cd29e",
+    "0.2": "a2e3d5a",
+    "0.3": "9b60d1d9",
+    "0.4": "da0b7378",
+    "0.5": "b3c58c87",
+    "0.5+": "db58cc28",
+    "0.6": "97c648f5",
+}
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
