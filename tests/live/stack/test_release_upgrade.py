@@ -30,7 +30,7 @@ RELEASES = {
     "0.4": "da0b7378",
     "0.5": "b3c58c87",
     "0.5+": "db58cc28",
-    "0.6": "97c648f5",
+    "0.6": "2e9a0205",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
