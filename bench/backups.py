@@ -25,9 +25,9 @@ from bench.usage import Usage, measured, resources, seconds
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
 from topologies.backup.restore.by_files import OPEN
 from topologies.backup.stack_backups import StackBackups
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed
-from topologies.health.observation import observe
-from topologies.hosts.docker_client import docker_client
+from topologies.health.observing.observation import observe
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
@@ -35,7 +35,7 @@ from topologies.servers.replies import info_fields, text
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 KEYS = 300_000
 VALUE_BYTES = 1000

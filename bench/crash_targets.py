@@ -16,7 +16,7 @@ from topologies.servers.timeouts import Timeouts
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
 from topologies.throwaway.stack import throwaway_stack
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 SERVICE = "main"
 TAG = "{06S}"

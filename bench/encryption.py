@@ -11,11 +11,11 @@ from bench.pulumi_stack import pulumi_stack
 from bench.resharding import SPEC, fill, move_slots
 from topologies.backup.job.protocol import Create
 from topologies.backup.job.run_job import run_job
-from topologies.benchmark import measure as benchmark
-from topologies.benchmark.result import LoadSettings
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access
+from topologies.tuning.benchmark import measure as benchmark
+from topologies.tuning.benchmark.result import LoadSettings
 
 VALUE_BYTES = 500
 """With the 200,000 keys of the comparison `reshard`: 100 MB for the backup."""

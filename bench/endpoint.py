@@ -13,17 +13,17 @@ import redis
 from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
 from bench.throughput import USER, Server, run_load
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.steady_state import find_problem
-from topologies.hosts.docker_client import docker_client
+from topologies.operations.switchover import switchover
 from topologies.servers.application_client import application_client, primary_name
 from topologies.servers.connect import client_options, open_client
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access
-from topologies.switchover import switchover
 from topologies.throwaway.stack import throwaway_stack
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 SPEC = {"topology": "sentinel", "endpoint": {}, "sentinel": {"down_after_seconds": 5}, "persistence": {"policy": "aof"}}
 TIMEOUTS = Timeouts(connect_seconds=0.5, command_seconds=0.5)

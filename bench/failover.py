@@ -16,7 +16,7 @@ from bench.comparison import Comparison
 from bench.crash_targets import TAG, Target, our_stack, plain_servers
 from bench.docker_run_cluster import docker
 from topologies.drills.faults.process import FIND_SERVER
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 ENGINES = (("redis", "8.8"), ("valkey", "9.1"))
 SIDES: dict[str, Callable[[Mapping[str, Any]], AbstractContextManager[Target]]] = {"plain": plain_servers, "ours": our_stack}

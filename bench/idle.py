@@ -7,8 +7,8 @@ from collections.abc import Collection
 from bench.comparison import Comparison
 from bench.crash_targets import plain_servers
 from bench.pulumi_stack import pulumi_stack
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_description import HEALTH_SECONDS
+from topologies.docker.containers.node_description import HEALTH_SECONDS
+from topologies.docker.engine.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
 
 RATIO = 2.5

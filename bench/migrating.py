@@ -27,7 +27,7 @@ from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access, Credentials
 from topologies.throwaway.stack import throwaway_stack
-from topologies.waiting import retry, wait_until
+from topologies.util.waiting import retry, wait_until
 
 TIMES_AS_FAST, P99_FACTOR = 1.5, 1.5
 MAXMEMORY_MB = 512

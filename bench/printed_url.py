@@ -8,14 +8,14 @@ from urllib.parse import urlsplit
 from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
 from bench.throughput import USER, Server, run_load
+from topologies.docker.engine.host_network import parse_listeners
+from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.endpoint.container import IMAGE
-from topologies.hosts.direct_addresses import fastest_connection
-from topologies.hosts.host_network import parse_listeners
 from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Inventory
 from topologies.throwaway.stack import ThrowawayStack, throwaway_stack
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 BARE_OCTET = 200
 BARE_PORT = 6379

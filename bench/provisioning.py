@@ -13,16 +13,16 @@ from bench.comparison import Comparison
 from bench.docker_run_cluster import DockerRunCluster, blank_nodes, plain_commands, removed
 from bench.pulumi_stack import UP, pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
-from topologies.converge.converge import converge
 from topologies.errors import CheckFailed
-from topologies.health.diagnosis import verdict
-from topologies.health.observation import observe
-from topologies.health.problem_types import StackState
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.converge import converge
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
-from topologies.pulumi_cli.backend import local_backend
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access
+from topologies.stack.pulumi_cli.backend import local_backend
 
 SPEC = {"topology": "cluster", "shards": 3, "replicas": 1, "memory": {"maxmemory": "64mb"}, "replication": {"backlog": "8mb"}}
 ADDRESS_INDEX = 63

@@ -14,12 +14,12 @@ from typing import Any
 
 import yaml
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
-from topologies.pulumi_cli.backend import local_backend
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access, parse_access
+from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.throwaway.isolation import isolated
 from topologies.throwaway.names import new_name
 from topologies.throwaway.removal import remove_abandoned, remove_stack

@@ -16,11 +16,11 @@ from bench.client_latency import with_p99
 from bench.comparison import Comparison
 from bench.usage import measured
 from topologies.errors import CheckFailed
-from topologies.health.observation import observe
-from topologies.health.slots import ClusterSlots, cluster_slots
-from topologies.reshard.move_slots import Watch, carry_out
-from topologies.reshard.proposal import propose
-from topologies.reshard.throttle import Limits
+from topologies.health.observing.observation import observe
+from topologies.health.observing.slots import ClusterSlots, cluster_slots
+from topologies.operations.reshard.move_slots import Watch, carry_out
+from topologies.operations.reshard.proposal import propose
+from topologies.operations.reshard.throttle import Limits
 from topologies.servers.key_connection import KeyLink, worked
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text

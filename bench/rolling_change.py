@@ -11,6 +11,7 @@ from typing import Any
 
 from bench.comparison import Comparison
 from bench.pulumi_stack import PulumiStack, pulumi_stack
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills import steady_state
 from topologies.drills.events import Operation
 from topologies.drills.history import HistoryFile, read_history
@@ -20,7 +21,6 @@ from topologies.drills.judge.verdict import SECOND
 from topologies.drills.load.client_containers import MAIN_OCTET, client_container
 from topologies.drills.load.launcher import start_process
 from topologies.drills.load.load_plan import Load, client_settings
-from topologies.hosts.docker_client import docker_client
 from topologies.servers.application_client import application_client
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Access

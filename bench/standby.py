@@ -20,7 +20,7 @@ from tests.live.two_sites import HANG_SECONDS, SOURCE, STANDBY, Sites, promote, 
 from tests.waiting import wait_until
 from topologies.commands._command import run
 from topologies.errors import CheckFailed, ExitCode
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.application_client import application_client, primary_name
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access

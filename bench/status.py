@@ -9,8 +9,8 @@ from bench.comparison import Comparison
 from bench.provisioning import SPEC
 from bench.pulumi_stack import pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
-from topologies.pulumi_cli.state_key import KEY_BYTES, KEY_ITERATIONS
 from topologies.stack.inventory import Access
+from topologies.stack.pulumi_cli.state_key import KEY_BYTES, KEY_ITERATIONS
 
 QUICK_SECONDS, RATIO = 0.5, 3.0
 FLOOR = f"""

@@ -18,8 +18,8 @@ from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
 from bench.encryption import server_work
 from topologies.errors import CheckFailed
-from topologies.health.observation import observe
-from topologies.health.slots import cluster_slots
+from topologies.health.observing.observation import observe
+from topologies.health.observing.slots import cluster_slots
 from topologies.servers.node_connections import Fleet, endpoint, plain_endpoint
 from topologies.servers.replies import info_fields
 from topologies.stack.inventory import Access, NodeEntry

@@ -18,8 +18,8 @@ import pytest
 from tests import parts
 from tests.advice_reader import PROGRAM, commands_in
 from tests.turns import MONITORING, take_monitoring, take_turn
+from topologies.docker.images.image_build import find_micromamba
 from topologies.errors import ToolkitError
-from topologies.hosts.images.image_build import find_micromamba
 from topologies.paths import PACKAGE
 from topologies.spec.engine_candidates import BUILD_IMAGES, DEFAULT_ENGINES
 

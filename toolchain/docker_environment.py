@@ -3,7 +3,7 @@
 import os
 import shlex
 
-from topologies.hosts.docker_context import DEFAULT_ADDRESS, use_docker_context
+from topologies.docker.engine.docker_context import DEFAULT_ADDRESS, use_docker_context
 
 
 def main() -> None:

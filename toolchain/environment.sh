@@ -42,12 +42,12 @@ in_front "$REPO_ROOT/.venv/bin"
 set_variable PATH "$USER_PATH"
 set_variable PULUMI_SKIP_UPDATE_CHECK true
 set_variable PULUMI_HOME "$PULUMI_HOME"
-set_variable REDIS_TOPOLOGIES_EMPTY "" # see EMPTY_VARIABLE in topologies/pulumi_cli/workspace.py
+set_variable REDIS_TOPOLOGIES_EMPTY "" # see EMPTY_VARIABLE in topologies/stack/pulumi_cli/workspace.py
 if [ -z "$USER_HOME" ]; then set_variable HOME "$HOME"; fi
 
 # State in local files, unless another backend is named. Set before anything can fail: without it Pulumi might use another one.
 if [ -z "${PULUMI_BACKEND_URL:-}" ]; then
-    set_variable PULUMI_BACKEND_URL "file://$STATE_ROOT/pulumi?metadata=skip" # see WITHOUT_METADATA in topologies/pulumi_cli/backend.py
+    set_variable PULUMI_BACKEND_URL "file://$STATE_ROOT/pulumi?metadata=skip" # see WITHOUT_METADATA in topologies/stack/pulumi_cli/backend.py
     private_folder "$STATE_ROOT/pulumi"
 fi
 # Create a passphrase for this machine unless one is given; an empty PULUMI_CONFIG_PASSPHRASE counts as given.

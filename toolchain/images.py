@@ -5,11 +5,11 @@ usage: python -m toolchain.images [--rebuild] NAME|all ...     NAME: client, mon
 
 import sys
 
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.image_build import find_micromamba
+from topologies.docker.images.image_recipes import HELPERS, recipe_of
+from topologies.docker.images.provide import inspect_image, provide_image, renew_image
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images.image_build import find_micromamba
-from topologies.hosts.images.image_recipes import HELPERS, recipe_of
-from topologies.hosts.images.provide import inspect_image, provide_image, renew_image
 from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image, candidate_releases
 from topologies.spec.engine_versions import TESTED
 from topologies.spec.fields.engine import EngineSpec

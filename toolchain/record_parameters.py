@@ -17,13 +17,13 @@ from typing import Any
 
 import redis
 
-from topologies.hosts import owned_objects
-from topologies.hosts.container import DEFAULT_NETWORK, TEMPORARY, ContainerDescription, temporary_container
-from topologies.hosts.docker_client import docker_client
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import DEFAULT_NETWORK, TEMPORARY, ContainerDescription, temporary_container
+from topologies.docker.engine.docker_client import docker_client
 from topologies.paths import COMMAND_LISTS, PARAMETER_LISTS
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.server_parameters import OWNED
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 REPOSITORY = "redis-topologies/node"
 IMPOSSIBLE = ("garbage()", "9223372036854775807", "0", "-2")

@@ -6,7 +6,7 @@ The codes: 0 as declared; 10 objective missed or check failed; 20 unknown (could
 
 from enum import IntEnum
 
-from topologies.next_steps import Advice, Message, Part, advised, as_message, joined
+from topologies.remedies import Advice, Message, Part, advised, as_message, joined
 
 
 class ExitCode(IntEnum):

@@ -13,7 +13,7 @@ PARAMETER_LISTS = PACKAGE / "node" / "parameters"
 """For each engine version, the parameters that its server knows."""
 COMMAND_LISTS = PACKAGE / "node" / "commands"
 """For each engine version, the commands that its server knows."""
-CLIENT_DOCKERFILE = PACKAGE / "hosts" / "client.Dockerfile"
+CLIENT_DOCKERFILE = PACKAGE / "docker" / "images" / "client.Dockerfile"
 """Builds the image for clients and agents where this package is installed without its repository."""
 
 

@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Any
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
 
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.pulumi_cli.failure_log import record
-from topologies.pulumi_cli.provider_errors import use_plain_errors
 from topologies.stack.consent import has_consent
+from topologies.stack.pulumi_cli.failure_log import record
+from topologies.stack.pulumi_cli.provider_errors import use_plain_errors
 
 if TYPE_CHECKING:
-    from topologies.converge.leaving_nodes import Change
-    from topologies.converge.temporary_replicas import Surge
-    from topologies.pulumi_cli.pulumi_stack import PulumiStack
+    from topologies.operations.converge.leaving_nodes import Change
+    from topologies.operations.converge.temporary_replicas import Surge
     from topologies.stack.inventory import Access
+    from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 
 _not_in_state: dict[str, Any] = {}
@@ -73,7 +73,7 @@ def _load_early() -> None:
     """Preload the modules of later resources while Docker is busy. Importing the convergence takes most of a second."""
     gc.set_threshold(50_000)  # with the default, garbage collection takes a sixth of the import time
     atexit.register(gc.freeze)  # skips the collection at exit, for which Pulumi would wait
-    for module in ("topologies.hosts.copy_to_volume", "topologies.converge.scaling"):
+    for module in ("topologies.docker.volumes.copy_to_volume", "topologies.operations.converge.scaling"):
         importlib.import_module(module)
 
 
@@ -90,8 +90,8 @@ def _kept(props: dict[str, Any]) -> dict[str, Any]:
 
 
 def _home(name: str | None) -> "PulumiStack":
-    from topologies.pulumi_cli.pulumi_stack import PulumiStack  # noqa: PLC0415
-    from topologies.pulumi_cli.workspace import Workspace  # noqa: PLC0415
+    from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack  # noqa: PLC0415
+    from topologies.stack.pulumi_cli.workspace import Workspace  # noqa: PLC0415
 
     return PulumiStack(name, Workspace(Path.cwd()))
 
@@ -128,7 +128,7 @@ def _renamed(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
 
 def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
     """Why this machine cannot have the backup agent."""
-    from topologies.hosts.agent_engine import agent_elsewhere  # noqa: PLC0415
+    from topologies.docker.engine.agent_engine import agent_elsewhere  # noqa: PLC0415
     from topologies.stack.absent_hosts import forgotten_hosts  # noqa: PLC0415
 
     return agent_elsewhere(news.get("stack", ""), olds.get("agent_engine"), news.get("agent_engine"), forgotten_hosts())
@@ -178,7 +178,7 @@ class FilesProvider(_Provider):
 
 
 def _copied(props: dict[str, Any]) -> dict[str, Any]:
-    from topologies.hosts.copy_to_volume import copy_to_volume  # noqa: PLC0415
+    from topologies.docker.volumes.copy_to_volume import copy_to_volume  # noqa: PLC0415
     from topologies.spec.host_names import LOCAL_HOST  # noqa: PLC0415
 
     files = _not_in_state[props["digest"]]
@@ -187,7 +187,7 @@ def _copied(props: dict[str, Any]) -> dict[str, Any]:
 
 
 class ConvergenceProvider(_Provider):
-    """Brings the servers to the declared state; see `converge/converge.py`, and `converge/scaling.py` for changes of topology.
+    """Brings the servers to the declared state; see `converge.py` and `scaling.py` in `operations/converge`.
 
     It runs when one of these inputs changes: `inventory`, `credentials` (secret), or `revisions` (node container ids and a
     digest of their files). `standing` describes what exists but is not planned: `leaving` nodes, the number of `shards` that the
@@ -212,8 +212,8 @@ class ConvergenceProvider(_Provider):
         return UpdateResult(outs=_converged(_olds, _news))
 
     def delete(self, _id: str, _props: dict[str, Any]) -> None:
-        from topologies.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
-        from topologies.hosts.state_guard import StateGuard, answering_engines  # noqa: PLC0415
+        from topologies.docker.state.state_guard import StateGuard, answering_engines  # noqa: PLC0415
+        from topologies.operations.converge.temporary_replicas import remove_leftover_replicas  # noqa: PLC0415
         from topologies.stack.inventory import Inventory  # noqa: PLC0415
         from topologies.stack.kept import keep  # noqa: PLC0415
 
@@ -226,7 +226,7 @@ class ConvergenceProvider(_Provider):
         remove_leftover_replicas(inventory)
 
     def read(self, id_: str, props: dict[str, Any]) -> ReadResult:
-        from topologies.health.drift import describe_drift  # noqa: PLC0415
+        from topologies.health.gather import describe_drift  # noqa: PLC0415
 
         known = {name: value for name, value in props.items() if name != "drift"}
         found = describe_drift(_access(props))
@@ -234,7 +234,7 @@ class ConvergenceProvider(_Provider):
 
 
 class PrimaryProvider(_Provider):
-    """Tracks the `node` that the URL of a plain replication points to; see `converge/hand_back.py`.
+    """Tracks the `node` that the URL of a plain replication points to; see `operations/converge/hand_back.py`.
 
     Inputs: `stack` (secret), JSON with `inventory` and `credentials`; the names of the data `nodes`, and the ids of their
     `containers`. A primary hands over when its container is replaced, and gets its role back here. Other changes of primary are
@@ -259,7 +259,7 @@ class PrimaryProvider(_Provider):
 
 
 def _published(before: str | None, props: dict[str, Any]) -> dict[str, Any]:
-    from topologies.converge.hand_back import node_to_publish  # noqa: PLC0415
+    from topologies.operations.converge.hand_back import node_to_publish  # noqa: PLC0415
 
     return {"node": node_to_publish(_access(json.loads(props["stack"])), before, lambda line: print(line, flush=True))}
 
@@ -328,8 +328,8 @@ def _monitored(props: dict[str, Any]) -> dict[str, Any]:
 
 def _restored(props: dict[str, Any]) -> str:
     from topologies.backup.restore.into_new_stack import restore_new_stack  # noqa: PLC0415
-    from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
     from topologies.stack.inventory import Access, Credentials, Inventory  # noqa: PLC0415
+    from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
 
     end_with_parent()
     access = Access(inventory=Inventory.model_validate(props["inventory"]), credentials=Credentials.of(props["credentials"]))
@@ -338,8 +338,8 @@ def _restored(props: dict[str, Any]) -> str:
 
 def _has_problems(props: dict[str, Any]) -> bool:
     """Whether something is wrong with the running stack, which an update has to repair even if nothing else changes."""
-    from topologies.converge.standby_links import has_outdated_link  # noqa: PLC0415
     from topologies.health.gather import needs_convergence  # noqa: PLC0415
+    from topologies.operations.converge.standby_links import has_outdated_link  # noqa: PLC0415
 
     access = _access(props)
     return needs_convergence(access) or has_outdated_link(access)
@@ -359,7 +359,7 @@ def _shards(props: dict[str, Any]) -> int | None:
 
 def change_of(olds: dict[str, Any], news: dict[str, Any]) -> "Change":
     """Derive the Change from the old and new inputs, including one that an interrupted update left unfinished."""
-    from topologies.converge.leaving_nodes import Change  # noqa: PLC0415
+    from topologies.operations.converge.leaving_nodes import Change  # noqa: PLC0415
     from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
 
     standing = news.get("standing") or {}
@@ -381,7 +381,7 @@ def _trusted_by_sentinels(props: dict[str, Any]) -> str:
 
 
 class GateProvider(_Provider):
-    """Waits until a node's container can be replaced without harm to the stack; see `converge/replacement_gate.py`.
+    """Waits until a node's container can be replaced without harm to the stack; see `operations/converge/replacement_gate.py`.
 
     It runs when `revision` changes, a digest of everything that replaces the container. Other inputs: `node`, and `stack`
     (secret), JSON with `inventory`, `credentials`, the temporary replicas that join before (`surge`) with their `image`, nodes
@@ -407,9 +407,9 @@ class GateProvider(_Provider):
         return DiffResult(changes=is_due or _olds.get("revision") != _news.get("revision"))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
-        from topologies.converge.replacement_gate import await_turn  # noqa: PLC0415
-        from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
+        from topologies.operations.converge.replacement_gate import await_turn  # noqa: PLC0415
         from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
+        from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
 
         known = _not_in_state.get(_news["revision"], {})
         if known.get("is_missing"):
@@ -431,7 +431,7 @@ class GateProvider(_Provider):
 
 
 def _surge(props: dict[str, Any]) -> "Surge | None":
-    from topologies.converge.temporary_replicas import Surge  # noqa: PLC0415
+    from topologies.operations.converge.temporary_replicas import Surge  # noqa: PLC0415
     from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
 
     nodes = tuple(NodeEntry.model_validate(entry) for entry in props.get("surge") or ())
@@ -454,13 +454,13 @@ def _with_consent(inventory: dict[str, Any]) -> dict[str, Any]:
 
 
 def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
-    from topologies.converge.address_changes import address_changes  # noqa: PLC0415
-    from topologies.converge.scaling import reshape  # noqa: PLC0415
-    from topologies.converge.shard_ids import complete_shard_lists  # noqa: PLC0415
-    from topologies.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
-    from topologies.hosts.left_volumes import mark_left_volumes  # noqa: PLC0415
-    from topologies.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
+    from topologies.docker.volumes.left_volumes import mark_left_volumes  # noqa: PLC0415
+    from topologies.operations.converge.address_changes import address_changes  # noqa: PLC0415
+    from topologies.operations.converge.scaling import reshape  # noqa: PLC0415
+    from topologies.operations.converge.shard_ids import complete_shard_lists  # noqa: PLC0415
+    from topologies.operations.converge.temporary_replicas import remove_temporary_replicas, with_temporary_replicas  # noqa: PLC0415
     from topologies.stack.inventory import Inventory  # noqa: PLC0415
+    from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
 
     def report(line: str) -> None:
         print(line, flush=True)
@@ -468,7 +468,7 @@ def _converged(olds: dict[str, Any], news: dict[str, Any]) -> dict[str, Any]:
     end_with_parent()
     access, kept = _access(news), dict[str, str]()
     if absent := (news.get("standing") or {}).get("absent"):
-        from topologies.converge.without_hosts import converge_without  # noqa: PLC0415
+        from topologies.operations.converge.without_hosts import converge_without  # noqa: PLC0415
 
         result = converge_without(access, absent, report)
         kept = {"trusted_by_sentinels": _trusted_by_sentinels(olds)}

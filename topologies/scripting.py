@@ -10,12 +10,12 @@ from typing import Any, Literal, cast
 
 from redis import Redis, RedisCluster
 
+from topologies.docker.engine.docker_context import use_docker_context
+from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.drills.events import Fault, Phase, Start
 from topologies.drills.history import read_history
 from topologies.drills.load.load_plan import Load, required_acks
 from topologies.errors import ExitCode, UsageError
-from topologies.hosts.direct_addresses import fastest_connection
-from topologies.hosts.docker_context import use_docker_context
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import application_client
 from topologies.servers.first_contact import first_contact
@@ -101,9 +101,9 @@ class DeployedStack:
         KeyboardInterrupt. `progress` gets a line for each step.
         """
         # These are slow to import, and many scripts only need a client.
+        from topologies.docker.engine.engine_affinity import on_its_engine  # noqa: PLC0415
         from topologies.drills import definition, run_drills, runner  # noqa: PLC0415
         from topologies.drills.workloads.registry import choose_workloads  # noqa: PLC0415
-        from topologies.hosts.engine_affinity import on_its_engine  # noqa: PLC0415
 
         if repeat < 1 or clients < 1 or rate < 0:
             raise UsageError(f"{repeat=}, {clients=}, {rate=}: repeat and clients must be at least 1, and rate at least 0")

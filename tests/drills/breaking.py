@@ -7,7 +7,7 @@ from typing import assert_never
 from tests.drills.seeded import Command, Group, Setting, Shell, Step
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.steady_state import current_roles
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access, NodeEntry
 

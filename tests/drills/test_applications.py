@@ -17,14 +17,14 @@ from tests.drills.seeded import Setting
 from tests.live.harness import ROOT, Stack
 from tests.live.sandboxes import running_stack
 from tests.postgres import MISSING, Server
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.judge.evaluate import WorkloadResult
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.report import journal as journals
 from topologies.drills.report.journal import worst_workload_results
 from topologies.drills.workloads.registry import NAIVE, RECIPES
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
-from topologies.hosts.docker_client import docker_client
+from topologies.health.observing.observation import observe
 from topologies.recipes.bloom_filter import BloomFilter
 from topologies.recipes.broadcast import Channel
 from topologies.recipes.distributed_lock import FencedLock

@@ -8,11 +8,11 @@ import pytest
 from tests.live.harness import engine
 from tests.unit.drills.stacks import inventory
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
 from topologies.drills import twin
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.drills.faults.disk import lost_bytes, run_on_disk
 from topologies.errors import Undetermined
-from topologies.hosts import owned_objects
 from topologies.stack.inventory import NodeEntry
 
 STACK = inventory("standalone").model_copy(update={"stack": "t-drill-disks"})

@@ -21,6 +21,7 @@ from tests.live.following import follow
 from tests.live.harness import ROOT, Result, Stack, engine, module_stack
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
 from topologies.drills import lock
 from topologies.drills.events import Operation, Start
 from topologies.drills.faults.containers import PURPOSE, StackContainers
@@ -30,8 +31,7 @@ from topologies.drills.history import read_history
 from topologies.drills.lock import lock_name
 from topologies.drills.report import journal as journals
 from topologies.errors import ExitCode, ToolkitError
-from topologies.hosts import owned_objects
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 

@@ -16,7 +16,7 @@ from tests.explore.history import Inspected, Keys
 from tests.explore.sites import Site, Sites
 from tests.live.ledger import Ledger, missing_in, plain_client
 from topologies.errors import ToolkitError
-from topologies.health.observation import NodeState
+from topologies.health.observing.observation import NodeState
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import pairs

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from tests.explore.history import Finding
 from topologies.errors import ExitCode
-from topologies.plural import plural
+from topologies.util.plural import plural
 
 
 @dataclass(frozen=True)

@@ -25,7 +25,7 @@ from tests.live.harness import COMMAND_SECONDS, OWN_IMAGES, Result, Stack, build
 from tests.live.real_modules import modules_image
 from tests.live.sweep import end_updates
 from topologies.errors import Unreachable
-from topologies.health.observation import NodeState, observe
+from topologies.health.observing.observation import NodeState, observe
 from topologies.stack.inventory import Access, NodeEntry, parse_access
 
 LAUNCHER = """

@@ -19,7 +19,7 @@ from tests.explore.history import Audited
 from topologies.drills.events import Operation, Record, decode
 from topologies.drills.judge.verdict import SECOND
 from topologies.drills.load.heartbeat import Heartbeat
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 TAGS = [next(tag for tag in count() if key_slot(b"%d" % tag) // 1366 == part) for part in range(12)]
 """One in each twelfth of the slots, so that every move of slots carries some."""

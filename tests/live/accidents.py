@@ -9,7 +9,7 @@ from typing import Any
 from docker.models.containers import Container
 
 from tests.live.harness import Result, engine, run
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 

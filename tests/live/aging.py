@@ -36,7 +36,7 @@ from topologies.security import certificate_authority
 certificate_authority.CLOCK_SKEW = timedelta(days=12 * 365)
 time_machine.travel(time.time() + {days} * 86400).start()
 cygrpc.time = SimpleNamespace(time=time_machine.escape_hatch.time.time, sleep=time.sleep)  # its deadlines go to C code
-time_machine.escape_hatch = None  # or topologies.real_time would use it
+time_machine.escape_hatch = None  # or topologies.util.real_time would use it
 """
 """Moves the clock of the toolkit's processes. Containers keep the real one, so certificates begin early enough for both."""
 

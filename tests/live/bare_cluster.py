@@ -6,9 +6,9 @@ from contextlib import contextmanager
 from tests.live.harness import build_image
 from tests.unit.observations import inventory_of
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
 from topologies.servers.node_connections import Fleet, identity
 from topologies.servers.replies import SLOT_COUNT
 from topologies.spec.host_names import LOCAL_HOST

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access
 

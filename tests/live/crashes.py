@@ -15,7 +15,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.steady_state import current_slots
 from topologies.errors import ToolkitError
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.spec.failure_policy import EVERYSEC, REPLICATION_IN_FLIGHT
 

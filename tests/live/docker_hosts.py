@@ -15,8 +15,8 @@ import pytest
 
 from tests.live.delay_line import delay_line
 from tests.live.harness import ROOT, Stack, throw_away_stack, worker_number
+from topologies.docker.engine.docker_context import DEFAULT_ADDRESS
 from topologies.drills.definition import POWERED, find
-from topologies.hosts.docker_context import DEFAULT_ADDRESS
 
 SCRIPT = ROOT / "tests/live/three_hosts.sh"
 NAMES = {"container": "{{.Names}}", "volume": "{{.Name}}"}

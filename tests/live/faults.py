@@ -12,9 +12,9 @@ from pathlib import Path
 
 from tests.live.harness import Stack
 from tests.waiting import wait_until
-from topologies.converge.silent_nodes import given_up
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.silent_nodes import given_up
 from topologies.plan.config_files import DATA
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import role

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from tests.advice_reader import PROGRAM, commands_in
 from tests.live.harness import Result, run
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 
 def kind_of(command: str) -> Remedy | None:

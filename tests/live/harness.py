@@ -26,17 +26,16 @@ from tests.waiting import wait_until
 from toolchain.images import images_of
 from topologies.backup.docker_objects import LABEL as BACKUP
 from topologies.backup.docker_objects import archive_volume, home_volume, repository_volume
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.provide import provide_image
+from topologies.docker.network.remove_network import NetworkInUse, remove_network
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
-from topologies.health.diagnosis import verdict
-from topologies.health.observation import observe
-from topologies.health.problem_types import StackState
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images.provide import provide_image
-from topologies.hosts.remove_network import NetworkInUse, remove_network
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.observation import observe
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of
-from topologies.pulumi_cli.backend import local_backend
 from topologies.servers.node_connections import Fleet
 from topologies.spec.engine_candidates import as_new_stack
 from topologies.spec.host_names import LOCAL_HOST
@@ -44,6 +43,7 @@ from topologies.spec.load import load_spec
 from topologies.spec.ports_and_subnets import default_subnet
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.ownership import owner_id
+from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.throwaway.removal import remove_abandoned
 
 ROOT = Path(__file__).resolve().parent.parent.parent

@@ -16,7 +16,7 @@ from redis.retry import Retry
 from tests.waiting import wait_until
 from topologies.drills.steady_state import with_live_shards
 from topologies.errors import ToolkitError
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.application_client import TopologyClient, application_client
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text

@@ -20,7 +20,7 @@ from dataclasses import dataclass
 import redis
 from redis.exceptions import RedisClusterException
 
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 SERIES = 12
 BUCKETS = {"sum": 7, "avg": 50}

@@ -4,12 +4,12 @@ import multiprocessing
 from typing import Any
 
 from tests.waiting import wait_until
-from topologies.health import observation
-from topologies.health.slots import ClusterSlots, cluster_slots
-from topologies.reshard.lease import KEY
-from topologies.reshard.move_slots import carry_out
-from topologies.reshard.proposal import propose
-from topologies.reshard.throttle import Limits
+from topologies.health.observing import observation
+from topologies.health.observing.slots import ClusterSlots, cluster_slots
+from topologies.operations.reshard.lease import KEY
+from topologies.operations.reshard.move_slots import carry_out
+from topologies.operations.reshard.proposal import propose
+from topologies.operations.reshard.throttle import Limits
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import SLOT_COUNT

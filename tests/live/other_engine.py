@@ -11,10 +11,10 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 SCRIPT = Path(__file__).with_suffix(".sh")
 CLONE_NEWNET = 0x40000000

@@ -9,12 +9,12 @@ from redis.crc import key_slot
 
 from tests.live.harness import Stack
 from tests.waiting import wait_until
-from topologies.health.observation import observe
-from topologies.hosts.kept_files import list_kept_files
-from topologies.hosts.node_containers import Containers
-from topologies.hosts.unpack import unpack_files
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.containers.unpack import unpack_files
+from topologies.docker.volumes.kept_files import list_kept_files
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import Fleet, Refused
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 SETTLE_SECONDS = 90
 DURABLE = {

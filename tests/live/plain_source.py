@@ -11,8 +11,8 @@ from docker.models.containers import Container
 
 from tests.live.harness import build_image
 from tests.waiting import wait_until
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
 from topologies.migration.relay import NUMBER
 from topologies.spec.host_names import LOCAL_HOST
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.live.harness import ROOT, Stack, engine
-from topologies.pulumi_cli.backend import local_backend
+from topologies.stack.pulumi_cli.backend import local_backend
 
 IMAGE = "redis-topologies/node:redis-8.0"
 SECONDS = 300

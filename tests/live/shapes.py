@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.live.harness import ROOT, TAIL_CHARACTERS, Stack, engine
-from topologies.hosts.volume_files import read_file
+from topologies.docker.volumes.volume_files import read_file
 
 UP_LOG = "up.log"
 IMAGE = "redis-topologies/node:redis-8.0"

@@ -16,7 +16,7 @@ from tests.live.docker_hosts import ADDRESSES, ENVIRONMENT, FOUR_HOSTS, Machines
 from tests.live.harness import Result, Stack, build_image, engine, fresh_name, run
 from tests.live.ledger import fill, missing_in
 from tests.waiting import wait_until
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import node_client
 from topologies.spec.engine_candidates import BUILD_IMAGES
 

@@ -12,7 +12,7 @@ import pytest
 
 import topologies
 from tests.program.test_components import CONTAINER, Recorder
-from topologies.hosts.engine_state import EngineState, FoundVolume
+from topologies.docker.engine.engine_state import EngineState, FoundVolume
 from topologies.provision import component, program
 from topologies.provision.component import plain, stack_name
 

@@ -6,8 +6,8 @@ from tests.live.faults import roles
 from tests.live.harness import ROOT
 from tests.live.ledger import Load, lost
 from tests.smoke.checks import HANG_SECONDS, assert_verified
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 
 TOPOLOGY = "replication"
 SETTINGS = {}

@@ -12,7 +12,7 @@ from tests.live.harness import Stack, engine
 from tests.waiting import wait_until
 from topologies.backup.docker_objects import agent_container, archive_volume, home_volume, repository_volume
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE
-from topologies.hosts.node_containers import run_script
+from topologies.docker.containers.node_containers import run_script
 from topologies.servers.application_client import application_client
 from topologies.stack.inventory import Access, Inventory
 

@@ -45,8 +45,8 @@ from tests.waiting import wait_until
 from topologies.commands._command import run as run_command
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.observation import observe
-from topologies.plural import plural
+from topologies.health.observing.observation import observe
+from topologies.util.plural import plural
 
 STEP_SECONDS = 1200
 HEALTHY_SECONDS = 90

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from tests.unit.observations import inventory_of
 from tests.unit.simulated_servers import SimulatedCluster
-from topologies.health.observation import Observation
-from topologies.health.slots import ClusterSlots, cluster_slots
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.slots import ClusterSlots, cluster_slots
 from topologies.servers.replies import SLOT_COUNT, OpenSlot
 
 

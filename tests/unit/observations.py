@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from topologies.health.observation import ClusterView, NodeState, Observation, SentinelView
+from topologies.health.observing.observation import ClusterView, NodeState, Observation, SentinelView
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory as inventory_data

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack.program_project import ProgramProject
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.spec_project import BUILT_IN_FILES, SpecProject
 
 

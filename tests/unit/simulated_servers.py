@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
 from tests.unit.observations import identifier, observed, server, silent
-from topologies.converge.actions import Action
-from topologies.health.observation import PLACEHOLDER, ClusterView, NodeState, Observation
+from topologies.health.observing.observation import PLACEHOLDER, ClusterView, NodeState, Observation
+from topologies.operations.converge.actions import Action
 from topologies.servers.replies import ClusterNode, ConnectedReplica, Replication, Slots, normalise
 from topologies.stack.inventory import Inventory
 

@@ -1,8 +1,8 @@
 """Exported Pulumi states with the stack `shop`."""
 
-from topologies.pulumi_cli.state_file import STACK_TYPE
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.state_file import STACK_TYPE
 
 
 def resource(urn, kind="other", parent="root", **fields):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 ROOT = Path(__file__).resolve().parents[2]
 EVERY_COMMAND = [remedy.name for remedy in Remedy if remedy.words]

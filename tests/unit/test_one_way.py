@@ -10,15 +10,15 @@ RULES = {
     "create containers from a ContainerDescription": (
         r"\.containers\.(run|create)\(|\.create_container(_from_config|\()|docker\.Container\(|\"run\", \"--rm\"",
         {
-            "hosts/container.py",
-            "hosts/container_description.py",
-            "hosts/images/image_build.py",  # container.py needs it for missing images
+            "docker/containers/container.py",
+            "docker/containers/container_description.py",
+            "docker/images/image_build.py",  # container.py needs it for missing images
             "provision/resources/container_resource.py",
-            "hosts/node_containers.py",  # a temporary replica is a copy of a node's container
+            "docker/containers/node_containers.py",  # a temporary replica is a copy of a node's container
             "provision/resources/config_volume.py",  # the carrier never starts
         },
     ),
-    "unpack archives with hosts/unpack.py": (r"\.extract(all)?\(|unpack_archive\(", set()),
+    "unpack archives with docker/containers/unpack.py": (r"\.extract(all)?\(|unpack_archive\(", set()),
     "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"progress.py"}),
 }
 

@@ -9,9 +9,9 @@ from tests.unit.commands.test_vocabulary import flaws_of
 from topologies.commands import _chosen_stack, _command
 from topologies.commands._command import JSON_ERRORS, JsonOption, StackOption, exit_code
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.next_steps import PROGRAM, Advice, Blank, Remedy, advised, as_json, by_hand
-from topologies.pulumi_cli.failure_log import VARIABLE, combined, failure_log, record
+from topologies.remedies import PROGRAM, Advice, Blank, Remedy, advised, as_json, by_hand
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.pulumi_cli.failure_log import VARIABLE, combined, failure_log, record
 
 UP = "redis-topologies up --stack shop"
 TAKEOVER = Remedy.TAKEOVER("shop", "--to", "node-2", when="if node-1 is lost", first="make room", gives_up="its last writes")

@@ -7,10 +7,10 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies import DeployedStack, DrillReport, ExitCode, ToolkitError, UsageError, open_stack
+from topologies.docker.engine import engine_affinity
+from topologies.docker.engine.docker_client import address_of
 from topologies.drills import run_drills
 from topologies.drills.events import VERSION, Fault, Phase, Start, encode
-from topologies.hosts import engine_affinity
-from topologies.hosts.docker_client import address_of
 
 
 @pytest.fixture

@@ -16,7 +16,6 @@ from pydantic import SecretStr
 from pydantic.fields import FieldInfo
 
 from toolchain.manual.markdown import table
-from topologies.byte_sizes import parse_bytes, write_bytes
 from topologies.paths import PROJECT_FOLDER
 from topologies.spec.checks.memory import MIN_MAXMEMORY_BYTES
 from topologies.spec.checks.sentinel import MIN_TIMEOUT_SECONDS
@@ -35,6 +34,7 @@ from topologies.spec.field_paths import (
 from topologies.spec.fields.stack import MAX_SECONDS, Spec, TopologyName
 from topologies.spec.ports_and_subnets import MAX_SHARDS
 from topologies.spec.spellings import time_unit
+from topologies.util.byte_sizes import parse_bytes, write_bytes
 
 PAGE = PROJECT_FOLDER / "docs" / "guide" / "spec.md"
 TEMPLATE = Path(__file__).with_name("spec.md.in")

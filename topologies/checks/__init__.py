@@ -1,1 +1,1 @@
-"""The checks of `doctor`."""
+"""The examinations behind `doctor`, `status` and `verify`. They report, and repair nothing."""

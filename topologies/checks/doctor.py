@@ -10,19 +10,19 @@ from typing import Any
 
 from docker.errors import DockerException
 
-from topologies.byte_sizes import format_bytes
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, run_container
+from topologies.docker.engine.docker_client import address_of, docker_client, is_local
+from topologies.docker.engine.http_proxy import has_proxy
+from topologies.docker.engine.kernel_settings import OVERCOMMIT, kernel_hints
+from topologies.docker.network.exposure import exposure_warning, forwards_from_neighbours
+from topologies.docker.swarm.host_check import OLDEST_ENGINE
 from topologies.errors import ToolkitError, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, run_container
-from topologies.hosts.docker_client import address_of, docker_client, is_local
-from topologies.hosts.exposure import exposure_warning, forwards_from_neighbours
-from topologies.hosts.host_check import OLDEST_ENGINE
-from topologies.hosts.http_proxy import has_proxy
-from topologies.hosts.kernel_settings import OVERCOMMIT, kernel_hints
 from topologies.plan.nodes import CLIENT_IMAGE
-from topologies.pulumi_cli import install
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import DEFAULT_SUBNETS
+from topologies.stack.pulumi_cli import install
+from topologies.util.byte_sizes import format_bytes
 
 PURPOSE = "doctor"
 ANSWER_SECONDS = 15

@@ -6,13 +6,13 @@
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+from topologies.docker.volumes.kept_files import REVIEW_SECONDS, list_kept_files
 from topologies.errors import ToolkitError
-from topologies.health.facts import Facts
+from topologies.health.diagnosing.problems import find_problems
 from topologies.health.gather import gather
-from topologies.health.observation import Observation, look
-from topologies.health.problems import find_problems
-from topologies.hosts.kept_files import REVIEW_SECONDS, list_kept_files
-from topologies.reshard.journal import Journal
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.reshard.journal import Journal
 from topologies.servers.node_connections import Fleet, link_age
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
@@ -23,7 +23,7 @@ def gather_sites(fleet: Fleet, access: Access, observation: Observation) -> Fact
     facts = gather(fleet, access, observation)
     if not can_be_site(access.inventory.declared):
         return facts
-    from topologies.standby.other_site import add_other_site  # noqa: PLC0415 - slow, and not every stack needs it
+    from topologies.operations.standby.other_site import add_other_site  # noqa: PLC0415 - slow, and not every stack needs it
 
     return add_other_site(facts, access)
 

@@ -1,18 +1,18 @@
-"""Runs the checks of this folder on a stack, and collects their results."""
+"""Runs the pytest suite `topologies/verify` on a stack, and collects their results."""
 
 import inspect
 import os
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from topologies.errors import ToolkitError
+from topologies.paths import PACKAGE
 from topologies.stack.inventory import Access
 
 ACCESS = pytest.StashKey[Access]()
-SUITE = Path(__file__).resolve().parent
+SUITE = PACKAGE / "verify"
 HINT = "hint"
 """Property with which a check reports a setting of the machine that could be better, without failing."""
 MAX_REASON_LENGTH = 600

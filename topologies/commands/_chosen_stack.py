@@ -5,9 +5,9 @@ from typing import Annotated
 
 import typer
 
+from topologies.docker.engine.engine_affinity import on_its_engine
+from topologies.docker.engine.labelled_stacks import stacks_on_chosen_engine
 from topologies.errors import UsageError
-from topologies.hosts.engine_affinity import on_its_engine
-from topologies.hosts.labelled_stacks import stacks_on_chosen_engine
 from topologies.stack.intended_stack import note_about
 from topologies.stack.other_state import SHARING, of_other_state
 from topologies.stack.spec_project import NoStackYet, SpecProject, SpecStack

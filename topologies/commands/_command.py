@@ -18,17 +18,17 @@ from typing import Annotated, Any, NoReturn
 
 import typer
 
-from topologies import next_steps
+from topologies import remedies
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
 from topologies.commands._output import tolerate_any_locale
 from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.commands._vocabulary import hide_former_spellings
+from topologies.docker.engine.docker_context import use_docker_context
 from topologies.errors import ExitCode, ToolkitError
-from topologies.hosts.docker_context import use_docker_context
-from topologies.next_steps import Advice, as_message
 from topologies.paths import state_folder
+from topologies.remedies import Advice, as_message
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import SAVE
@@ -123,7 +123,7 @@ def locating_options() -> tuple[str, ...]:
 
 def advice_as_json(advice: Iterable[Advice]) -> list[dict[str, Any]]:
     """The list `advice` of --json, for the stack that this command works on."""
-    return next_steps.as_json(advice, _locating_options)
+    return remedies.as_json(advice, _locating_options)
 
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:

@@ -9,8 +9,8 @@ import yaml
 from typer.core import TyperCommand
 
 from topologies.errors import UsageError
-from topologies.next_steps import Remedy, by_hand
 from topologies.paths import PROJECT_FOLDER
+from topologies.remedies import Remedy, by_hand
 from topologies.spec.field_paths import may_be_secret
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.spec_project import SpecProject, SpecStack

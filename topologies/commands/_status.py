@@ -12,11 +12,11 @@ from topologies.commands._command import advice_as_json, locating_options
 from topologies.commands._fitting_table import FittingTable
 from topologies.commands._log import is_verbose
 from topologies.errors import ExitCode
-from topologies.health.diagnosis import Diagnosis
-from topologies.health.node_summary import summarize_nodes
-from topologies.health.observation import Observation
-from topologies.health.problem_types import StackState
-from topologies.next_steps import Advice
+from topologies.health.diagnosing.diagnosis import Diagnosis
+from topologies.health.diagnosing.node_summary import summarize_nodes
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.observation import Observation
+from topologies.remedies import Advice
 from topologies.stack.inventory import Inventory
 
 COLOURS = {StackState.OK: "green", StackState.DEGRADED: "yellow", StackState.UNKNOWN: "magenta", StackState.DOWN: "red"}

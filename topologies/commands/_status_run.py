@@ -9,17 +9,17 @@ from datetime import UTC, datetime
 
 from rich.live import Live
 
+from topologies.checks.examination import examine
 from topologies.commands._command import make_console, print_json
 from topologies.commands._log import is_verbose
 from topologies.commands._status import data, exit_code_of, view
+from topologies.docker.engine.kernel_settings import host_hints
 from topologies.errors import ExitCode, Unreachable
-from topologies.examination import examine
-from topologies.health.diagnosis import diagnose
-from topologies.health.facts import Facts
-from topologies.health.observation import look
-from topologies.hosts.kernel_settings import host_hints
-from topologies.rotation.old_password_use import old_password_use
-from topologies.rotation.progress import authority_warning, describe
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import look
+from topologies.operations.rotation.old_password_use import old_password_use
+from topologies.operations.rotation.progress import authority_warning, describe
 from topologies.servers.node_connections import Fleet
 from topologies.spec.engine_versions import version_notes
 from topologies.stack.inventory import Access, Inventory
@@ -41,7 +41,7 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
         facts = examine(fleet, access, observation)
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result())))
         if judged.causes:
-            from topologies.hosts.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
+            from topologies.docker.state.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
 
             require_current_state(stack)  # an older state would be the real cause
         hints = of_hosts.result() + _hints(stack, fleet, inventory)

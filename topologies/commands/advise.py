@@ -10,14 +10,14 @@ from rich import box
 from rich.console import Console
 from rich.table import Column, Table
 
-from topologies.advice.advice import Advice, NotMeasurable
-from topologies.advice.collect import collect
-from topologies.advice.diagnosis import Diagnosis, diagnose
-from topologies.advice.key_groups import readable
-from topologies.advice.report import milliseconds, save
-from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode
+from topologies.tuning.collect import collect
+from topologies.tuning.html_report import milliseconds, save
+from topologies.tuning.key_groups import readable
+from topologies.tuning.recommendation import Advice, NotMeasurable
+from topologies.tuning.tuning_report import Diagnosis, diagnose
+from topologies.util.byte_sizes import format_bytes
 
 SHOWN = 8
 """Rows of a table on the terminal; the report has them all."""

@@ -9,14 +9,14 @@ from rich.text import Text
 from topologies import PROGRAM
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.errors import ExitCode, InvalidInput, UsageError
-from topologies.health.certificates import day
 from topologies.monitoring.alerts import ALERTS
 from topologies.monitoring.notifications import TEST_SECONDS, Notifications, RaisedAlert, State
 from topologies.monitoring.stack_facts import describe_silence, undelivered
-from topologies.next_steps import Remedy, advised
-from topologies.plural import plural
+from topologies.remedies import Remedy, advised
 from topologies.spec.durations import parse_duration, words_of
 from topologies.spec.field_paths import listed, near
+from topologies.util.dates import day
+from topologies.util.plural import plural
 
 LONGEST_SILENCE_DAYS = 366
 

@@ -12,8 +12,8 @@ from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data, show, telling
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import UsageError
-from topologies.hosts.state_guard import current_access
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.servers.closed_for_restore import MOMENT
 

@@ -39,17 +39,17 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.digest_check import not_compared, verify_digest
 from topologies.backup.restore.rehearsal import opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
-from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.commands._fitting_table import FittingTable
 from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
-from topologies.plural import plural
-from topologies.progress import Report
 from topologies.servers.replies import format_slots
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
-from topologies.user_files import read_piped_text, read_user_text
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.user_files import read_piped_text, read_user_text
 
 app = new_app(no_args_is_help=True)
 BackupArgument = Annotated[str, typer.Argument(metavar="ID", help="A backup, the beginning of its name, or latest.")]

@@ -9,11 +9,11 @@ from rich import box
 from rich.console import Console
 from rich.table import Column, Table
 
-from topologies.benchmark.measure import run as run_benchmark
-from topologies.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, InvalidInput
-from topologies.user_files import read_user_text
+from topologies.tuning.benchmark.measure import run as run_benchmark
+from topologies.tuning.benchmark.result import FIGURES, Comparison, LoadSettings, Result, Round, compare, read_result
+from topologies.util.user_files import read_user_text
 
 SATURATED = 0.9
 """Part of a processor from which a client process is the bottleneck."""

@@ -9,10 +9,10 @@ from typing import Annotated, NoReturn
 import typer
 
 from topologies.commands._command import HELP_OPTIONS, StackOption, new_app
+from topologies.docker.engine.docker_cli import docker_command
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.hosts.docker_cli import docker_command
-from topologies.next_steps import Remedy
 from topologies.plan.config_files import trusted_certificates
+from topologies.remedies import Remedy
 from topologies.servers.application_client import primary_name
 from topologies.servers.node_connections import Fleet, endpoint, inside_endpoint
 from topologies.stack.inventory import Access, NodeEntry

@@ -7,9 +7,9 @@ from urllib.parse import quote
 import typer
 
 from topologies.commands._command import StackOption, make_console, print_json
+from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.errors import UsageError
-from topologies.health.observation import observe
-from topologies.hosts.direct_addresses import fastest_connection
+from topologies.health.observing.observation import observe
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
 from topologies.servers.first_contact import first_contact

@@ -1,11 +1,11 @@
 """Prints the address of the live page, which shows every stack that has `monitoring: {}`."""
 
 from topologies.commands._command import JsonOption, print_json
+from topologies.docker.engine.docker_client import address_of, is_local
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import address_of, is_local
 from topologies.monitoring.image import CONTAINER, PAGE_ADDRESS
 from topologies.monitoring.shared_container import ask, page_directions, watched_stacks
-from topologies.next_steps import Blank, Remedy
+from topologies.remedies import Blank, Remedy
 
 
 def main(as_json: JsonOption = False) -> None:

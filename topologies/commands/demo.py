@@ -11,8 +11,8 @@ from topologies.drills.definition import find
 from topologies.drills.run_drills import run_unlocked
 from topologies.drills.runner import DrillRequest, create_folder
 from topologies.errors import ExitCode
-from topologies.plural import plural
 from topologies.testing.start import sandbox
+from topologies.util.plural import plural
 
 
 def main(

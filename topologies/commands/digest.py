@@ -21,7 +21,7 @@ from topologies.data.digest import Comparison, Digest, compare_until_certain, of
 from topologies.data.server_digest import Watch
 from topologies.data.stack_digest import StackDigest, digest_stack
 from topologies.errors import ExitCode, UsageError
-from topologies.user_files import read_user_text
+from topologies.util.user_files import read_user_text
 
 
 def main(

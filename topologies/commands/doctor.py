@@ -5,10 +5,10 @@ from dataclasses import asdict
 
 from rich.text import Text
 
+from topologies.checks.doctor import MachineCheck, Result, check_machine
 from topologies.commands._command import JsonOption, make_console, print_json
 from topologies.errors import ExitCode
 from topologies.paths import state_folder
-from topologies.provision.doctor.machine_check import MachineCheck, Result, check_machine
 
 COLORS = {Result.OK: "green", Result.NOTE: "yellow", Result.UNKNOWN: "magenta", Result.FAILED: "red"}
 VERDICTS = {

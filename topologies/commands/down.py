@@ -8,7 +8,7 @@ from topologies.commands._chosen_stack import find_stack, note
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, deployed_from, spec_argument
-from topologies.hosts.engine_affinity import on_its_engine
+from topologies.docker.engine.engine_affinity import on_its_engine
 from topologies.provision.lifecycle.confirmation import require_meant
 from topologies.provision.lifecycle.take_down import Data, take_down, take_down_program
 from topologies.stack.find_project import project_for_files

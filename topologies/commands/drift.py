@@ -9,16 +9,16 @@ from rich.table import Table
 from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
-from topologies.health.container_drift import container_drift, endpoint_drift
-from topologies.health.diagnosis import diagnose
-from topologies.health.drift import Drift, settings_drift
-from topologies.health.endpoint_problems import misrouted_endpoints
-from topologies.health.facts import Facts
+from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.gather import with_volumes
-from topologies.health.observation import look
-from topologies.next_steps import Advice
-from topologies.plural import plural
+from topologies.health.observing.container_drift import container_drift, endpoint_drift
+from topologies.health.observing.drift import Drift, settings_drift
+from topologies.health.observing.endpoint_routes import misrouted_endpoints
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import look
+from topologies.remedies import Advice
 from topologies.servers.node_connections import Fleet
+from topologies.util.plural import plural
 
 
 @dataclass(frozen=True)

@@ -29,11 +29,11 @@ from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.plan.outputs import with_primary
-from topologies.plural import plural
-from topologies.progress import Report
 from topologies.servers.application_client import primary_name
 from topologies.stack.inventory import Access
-from topologies.user_files import read_user_text
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.user_files import read_user_text
 
 app = new_app(help=__doc__)
 

@@ -6,20 +6,20 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, project_of, stack_of
-from topologies.converge.return_to_shards import return_to_shards
-from topologies.converge.spread_primaries import spread_primaries
+from topologies.docker.images.provide import provide_on_hosts
+from topologies.docker.swarm.host_check import find_host_problems, read_hosts, with_network
+from topologies.docker.swarm.membership import join_hosts
 from topologies.errors import ExitCode, InvalidInput, UsageError
-from topologies.hosts.host_check import find_host_problems, read_hosts, with_network
-from topologies.hosts.images.provide import provide_on_hosts
-from topologies.hosts.swarm import join_hosts
+from topologies.operations.converge.return_to_shards import return_to_shards
+from topologies.operations.converge.spread_primaries import spread_primaries
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.nodes import CLIENT_IMAGE, image_of, make_plan
-from topologies.plural import plural
 from topologies.provision.lifecycle import host_changes
 from topologies.provision.lifecycle.overdue_host import forget_if_due
 from topologies.spec.checks import check as check_spec
 from topologies.spec.fields.stack import Spec
 from topologies.stack.lock import UPDATE
+from topologies.util.plural import plural
 
 app = new_app(help=__doc__)
 

@@ -8,7 +8,7 @@ import typer
 
 from topologies.commands._command import make_console
 from topologies.errors import UsageError
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.spec.stack_name import STACK_NAME
 from topologies.spec.starter import TOPOLOGIES, starter_spec
 

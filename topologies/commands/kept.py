@@ -8,22 +8,22 @@ from typing import Annotated, Any
 import typer
 
 from topologies import PROGRAM
-from topologies.byte_sizes import format_bytes
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.data.copy.merge import Findings, Key
 from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
 from topologies.data.kept_folders import delete_folder, mark_merged, merge_folder
+from topologies.docker.state.state_guard import current_access
+from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
-from topologies.health.observation import observe
-from topologies.health.preconditions import require_primaries
-from topologies.hosts.kept_files import KeptFiles, KeptListing, list_kept_files
-from topologies.hosts.state_guard import current_access
-from topologies.next_steps import Advice, Remedy, advised
-from topologies.plural import plural
+from topologies.health.diagnosing.preconditions import require_primaries
+from topologies.health.observing.observation import observe
+from topologies.operations.standby.site import Site, answering, other_site
+from topologies.remedies import Advice, Remedy, advised
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import REPAIR
 from topologies.stack.stack import locks_of
-from topologies.standby.site import Site, answering, other_site
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
 
 KEYS_SHOWN = 20
 

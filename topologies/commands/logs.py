@@ -7,9 +7,9 @@ import typer
 
 from topologies.commands._command import StackOption, make_console
 from topologies.commands._output import printable
+from topologies.docker.containers.node_logs import NodeLogs
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import ExitCode
-from topologies.hosts.node_logs import NodeLogs
-from topologies.hosts.stack_engines import StackEngines
 
 POLL_SECONDS = 1.0
 ENGINE_TIMEOUT_SECONDS = 15

@@ -8,19 +8,19 @@ from docker.errors import DockerException
 from rich.table import Table
 from rich.text import Text
 
+from topologies.checks.examination import examine_now
 from topologies.commands._command import JsonOption, make_console, print_json
 from topologies.commands._status import COLOURS
+from topologies.docker.engine.docker_context import DockerEndpoint, use_endpoint
+from topologies.docker.engine.engine_affinity import engine_of
+from topologies.docker.engine.labelled_stacks import LabelledStack, stacks_on_chosen_engine
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.examination import examine_now
-from topologies.health.diagnosis import diagnose
-from topologies.health.problem_types import StackState
-from topologies.hosts.docker_context import DockerEndpoint, use_endpoint
-from topologies.hosts.engine_affinity import engine_of
-from topologies.hosts.labelled_stacks import LabelledStack, stacks_on_chosen_engine
-from topologies.pulumi_cli.failures import NoStack
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.problem_types import StackState
 from topologies.stack.find_project import find_project, project_for_files
 from topologies.stack.other_state import SHARING
 from topologies.stack.program_project import noted_programs
+from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 

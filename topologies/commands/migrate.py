@@ -21,7 +21,6 @@ from typing import Annotated, get_args
 import typer
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
-from topologies.byte_sizes import format_bytes
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import (
     JsonOption,
@@ -32,8 +31,8 @@ from topologies.commands._command import (
     stack_of,
     stack_option,
 )
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, UsageError
-from topologies.hosts.state_guard import current_access
 from topologies.migration.abandon import abandon
 from topologies.migration.copy_and_follow import copy_source, foresee_stack_problems
 from topologies.migration.cut_over import Switch, confirm, cut_over, go_back
@@ -47,15 +46,16 @@ from topologies.migration.source_facts import SourceFacts, read_facts
 from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
-from topologies.plural import plural
-from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.servers.connect import ForeignTls, foreign_encryption
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
-from topologies.user_files import read_pem, read_user_text
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.user_files import read_pem, read_user_text
 
 PASSWORD = "REDIS_SOURCE_PASSWORD"  # noqa: S105 - the name of a variable
 SENTINEL_PASSWORD = "REDIS_SENTINEL_PASSWORD"  # noqa: S105 - the name of a variable

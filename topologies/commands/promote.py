@@ -8,7 +8,7 @@ import typer
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.switchover import publish
 from topologies.errors import ExitCode
-from topologies.promotion import promote, promote_by_force
+from topologies.operations.promotion import promote, promote_by_force
 from topologies.stack.lock import SWITCHOVER
 
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 import typer
 
 from topologies.commands._command import new_app
-from topologies.hosts.engine_affinity import on_its_engine
+from topologies.docker.engine.engine_affinity import on_its_engine
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.find_project import find_project
 from topologies.stack.program_project import ProgramProject

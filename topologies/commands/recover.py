@@ -8,8 +8,8 @@ Data volumes are never touched. A lock that is held by a running process is resp
 import typer
 
 from topologies.commands._command import NameOption, project_of
-from topologies.hosts.engine_affinity import follow_stacks
-from topologies.hosts.state_guard import StateGuard
+from topologies.docker.engine.engine_affinity import follow_stacks
+from topologies.docker.state.state_guard import StateGuard
 from topologies.provision.lifecycle.bring_up import take_over_settings
 from topologies.provision.lifecycle.program_stacks import created_by_program, without_record
 from topologies.provision.lifecycle.recovery import recover

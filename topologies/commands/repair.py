@@ -12,16 +12,16 @@ from rich.console import Console
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.commands.reshard import show_progress
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, ToolkitError
-from topologies.health.copies import describe_stale
+from topologies.health.diagnosing.copies import describe_stale
+from topologies.health.diagnosing.problem_types import Problem
 from topologies.health.gather import with_ages
-from topologies.health.observation import observe
-from topologies.health.problem_types import Problem
-from topologies.hosts.state_guard import current_access
+from topologies.health.observing.observation import observe
 from topologies.monitoring.operations import noted
-from topologies.plural import plural
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR
+from topologies.util.plural import plural
 
 REPORTS = Path("reports")
 """Default folder of repair records, relative to the project."""

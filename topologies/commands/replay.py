@@ -17,7 +17,6 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 
 from topologies.backup.restore.by_copy import copy_into_closed_stack
 from topologies.backup.restore.digest_check import not_compared
-from topologies.byte_sizes import format_bytes
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.data.copy.copy_snapshots import CopyResult
@@ -25,13 +24,14 @@ from topologies.data.copy.stream import CopyProgress
 from topologies.data.digest import compare
 from topologies.data.scratch_content import SnapshotFile, snapshot_file
 from topologies.data.snapshot_digest import digest_snapshot
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import InvalidInput, UsageError
-from topologies.hosts.state_guard import current_access
-from topologies.plural import plural
-from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.servers.closed_for_restore import FILES
 from topologies.stack.inventory import Inventory, database_count
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
+from topologies.util.progress import Report
 
 SECONDS_BETWEEN_LINES = 5.0
 

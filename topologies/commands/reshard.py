@@ -17,30 +17,30 @@ from rich.progress import BarColumn, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as ProgressBar
 from rich.table import Table
 
-from topologies.byte_sizes import format_bytes
 from topologies.commands._chosen_stack import YesOption
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
-from topologies.converge.dissolved_shards import dissolved_shards, refound_shards
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, UsageError
-from topologies.health.guarantees import WHY_THREE, lacks_voters
-from topologies.health.observation import observe
-from topologies.health.problem_types import shorten
-from topologies.hosts.state_guard import current_access
+from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
+from topologies.health.diagnosing.problem_types import shorten
+from topologies.health.observing.observation import observe
 from topologies.monitoring.operations import noted
-from topologies.next_steps import joined
-from topologies.plural import plural
+from topologies.operations.converge.dissolved_shards import dissolved_shards, refound_shards
+from topologies.operations.reshard.description import consequences, headline, outcome
+from topologies.operations.reshard.key_mover import Progress
+from topologies.operations.reshard.move_slots import MoveResult, abort, carry_out, resume
+from topologies.operations.reshard.proposal import Proposal, propose
+from topologies.operations.reshard.readiness import refusing_targets
+from topologies.operations.reshard.slot_plan import Measure, total
+from topologies.operations.reshard.throttle import Limits
 from topologies.provision.lifecycle.confirmation import confirm
-from topologies.reshard.description import consequences, headline, outcome
-from topologies.reshard.key_mover import Progress
-from topologies.reshard.move_slots import MoveResult, abort, carry_out, resume
-from topologies.reshard.proposal import Proposal, propose
-from topologies.reshard.readiness import refusing_targets
-from topologies.reshard.slot_plan import Measure, total
-from topologies.reshard.throttle import Limits
+from topologies.remedies import joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import RESHARD
 from topologies.stack.stack import locks_of
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
 
 PRINT_SECONDS = 2.0
 """Interval between progress lines when the output is not a terminal."""

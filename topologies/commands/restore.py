@@ -29,17 +29,17 @@ from topologies.commands.archive import restore as restore_moment
 from topologies.commands.backup import backups_of
 from topologies.commands.replay import as_data as copy_as_data
 from topologies.commands.replay import show as show_copy
-from topologies.converge.standby_links import await_standby_after_restore
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, Undetermined, UsageError
-from topologies.hosts.state_guard import current_access
-from topologies.plural import plural
+from topologies.operations.converge.standby_links import await_standby_after_restore
 from topologies.provision.lifecycle.confirmation import confirm_replacing
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+from topologies.util.plural import plural
 
 ARCHIVE = "archive"
 """What blank nodes are closed for before a restore of the archive."""

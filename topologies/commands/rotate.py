@@ -8,15 +8,14 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
+from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
-from topologies.health.observation import Observation, observe
-from topologies.health.preconditions import require_rotatable
-from topologies.hosts.state_guard import current_access
-from topologies.next_steps import Blank, Remedy, advised, by_hand
-from topologies.rotation.authority import authority_term
-from topologies.rotation.progress import authority_warning, is_unfinished, is_waiting
-from topologies.rotation.renewal import require_lasting, take_renewed_files
-from topologies.rotation.rotate_secrets import (
+from topologies.health.diagnosing.preconditions import require_rotatable
+from topologies.health.observing.observation import Observation, observe
+from topologies.operations.rotation.authority import authority_term
+from topologies.operations.rotation.progress import authority_warning, is_unfinished, is_waiting
+from topologies.operations.rotation.renewal import require_lasting, take_renewed_files
+from topologies.operations.rotation.rotate_secrets import (
     Begin,
     all_of,
     new_authority,
@@ -25,7 +24,8 @@ from topologies.rotation.rotate_secrets import (
     revoke_expired,
     rotate,
 )
-from topologies.rotation.schedule import What, expiring, what_is_due
+from topologies.operations.rotation.schedule import What, expiring, what_is_due
+from topologies.remedies import Blank, Remedy, advised, by_hand
 from topologies.security.ca_folder import CA_KEY, ca_folder
 from topologies.spec.durations import seconds_of
 from topologies.stack.inventory import Access

@@ -12,9 +12,9 @@ import typer
 
 from topologies.commands._command import make_console
 from topologies.commands._spec_file import overrides_of
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.provide import provide_image
 from topologies.errors import ExitCode, InvalidInput, Undetermined, UsageError
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images.provide import provide_image
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.overrides import apply_overrides

@@ -6,16 +6,16 @@ from typing import Annotated
 import typer
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
-from topologies.converge.hand_back import sole_primary
 from topologies.errors import ExitCode, ToolkitError
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.hand_back import sole_primary
+from topologies.operations.switchover import Switched, switchover
 from topologies.provision.lifecycle.publishing import publish_primary
 from topologies.servers.node_connections import endpoint
 from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.program_project import SavedStack
 from topologies.stack.stack import Stack
-from topologies.switchover import Switched, switchover
 
 
 def main(

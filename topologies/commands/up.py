@@ -9,14 +9,14 @@ from topologies.commands._chosen_stack import find_stack, note
 from topologies.commands._command import NameOption, new_app, project_of, project_options
 from topologies.commands._log import take_verbose
 from topologies.commands._spec_file import PASSES_OPTIONS_TO_PULUMI, overrides_of, refuse_secrets, spec_argument, stack_of_file
+from topologies.docker.engine.engine_affinity import on_its_engine
 from topologies.errors import UsageError
-from topologies.hosts.engine_affinity import on_its_engine
-from topologies.next_steps import Blank, Remedy
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
 from topologies.provision.lifecycle.confirmation import require_meant
 from topologies.provision.lifecycle.preview import preview, preview_program
 from topologies.provision.lifecycle.renamed_spec import confirm_second_stack
+from topologies.remedies import Blank, Remedy
 from topologies.stack import consent
 from topologies.stack.find_project import project_for_files
 from topologies.stack.intended_stack import note_about

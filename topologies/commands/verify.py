@@ -12,14 +12,14 @@ from collections.abc import Iterable
 from rich.console import Console
 from rich.table import Table
 
+from topologies.checks.examination import examine_now
+from topologies.checks.verify import CheckResult, Collector, check_stack
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
-from topologies.examination import examine_now
-from topologies.health.diagnosis import diagnose
-from topologies.health.observation import observe
-from topologies.plural import plural
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.observing.observation import observe
 from topologies.stack.inventory import Access
-from topologies.verify.run_checks import CheckResult, Collector, check_stack
+from topologies.util.plural import plural
 
 MAX_FAILURES_SHOWN = 40
 

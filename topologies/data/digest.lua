@@ -1,5 +1,5 @@
 -- Hashes keys on the server, a small bounded part per call, reading only. Its definition stands in digest.py.
--- modules/values.lua is put before it.
+-- spec/modules/values.lua is put before it.
 --
 -- ARGV: mode, database, "1" when fields of hashes can expire, ms allowed, boundaries in ms joined by spaces, then by mode
 --   scan   cursor                   keys that SCAN finds, until the time is used up

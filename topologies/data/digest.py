@@ -16,7 +16,7 @@ with the expiry as PEXPIRETIME gives it (Unix time in ms, -1 for none) and the b
              XNACK), deliveries
     array    H( frame(index) frame(value) ) of elements, and H( "n" frame(next index of ARINSERT) ), -1 when there is none
     vectorset  H( "v" frame(element) frame(attributes) frame(word) … ) with the words that VEMB gives with RAW
-    time series, Top-K, t-digest, suggestions  H( frame(word) … ) of each list of words that modules/values.lua gives
+    time series, Top-K, t-digest, suggestions  H( frame(word) … ) of each list of words that spec/modules/values.lua gives
     others   H( "d" DUMP without its version and checksum ), which depends on the engine's encoding
 
 and that of a field that expires at t (Unix time in ms), apart from its key, because the hash without it is still the same hash,

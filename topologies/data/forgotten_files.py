@@ -8,13 +8,20 @@ from typing import Any
 
 from docker.errors import DockerException
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import (
+    ROOT,
+    ContainerDescription,
+    ContainerFailed,
+    Mount,
+    run_container,
+    temporary_container,
+)
+from topologies.docker.engine.docker_client import clients_or_errors, docker_client
+from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER
+from topologies.docker.volumes.kept_files import KeptFiles, parse_folder
+from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container, temporary_container
-from topologies.hosts.copy_to_volume import VOLUME_WRITER
-from topologies.hosts.docker_client import clients_or_errors, docker_client
-from topologies.hosts.kept_files import KeptFiles, parse_folder
-from topologies.hosts.volume_files import VOLUME_READER
 from topologies.plan.config_files import DATA
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.stack.inventory import Inventory

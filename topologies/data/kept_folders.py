@@ -18,12 +18,12 @@ from topologies.data.copy.target_shards import TargetConnection, connect, discon
 from topologies.data.forgotten_files import ForgottenFiles
 from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import DUMP_SECONDS, scratch_server
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.containers.revival import OWNER_LABEL
+from topologies.docker.containers.unpack import unpack_files
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.docker.volumes.kept_files import KeptFiles
 from topologies.errors import CheckFailed, NotOurs, Unreachable
-from topologies.hosts.kept_files import KeptFiles
-from topologies.hosts.node_containers import Containers
-from topologies.hosts.revival import OWNER_LABEL
-from topologies.hosts.stack_engines import StackEngines
-from topologies.hosts.unpack import unpack_files
 from topologies.stack.inventory import Access, Inventory, database_count
 
 REPLICA_SECONDS = 20

@@ -34,21 +34,28 @@ from topologies.data.scratch_content import (
 )
 from topologies.data.scratch_log import explain_exit, require_no_failed_commands
 from topologies.data.slot_deletions import delete_command
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import (
+    DEFAULT_NETWORK,
+    ContainerDescription,
+    Mount,
+    Port,
+    create_container,
+    remove_container,
+)
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.network.remote_engine import is_engine_remote, tunnel
 from topologies.errors import Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container, remove_container
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.remote_engine import is_engine_remote, tunnel
-from topologies.modules.known import load_arguments
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.connect import is_redis_at, open_client, take_connection
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import uncovered
 from topologies.servers.timeouts import Timeouts
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.modules.known import load_arguments
 from topologies.stack.inventory import DEFAULT_DATABASES, Engine
 from topologies.stack.runs import is_dead
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 T = TypeVar("T")
 

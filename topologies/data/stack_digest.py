@@ -14,9 +14,9 @@ from topologies.data.digest import Digest, boundaries_from
 from topologies.data.pipeline import Pipeline
 from topologies.data.server_digest import CALL_MS, UNSHARED_CALL_MS, DigestReader, Watch
 from topologies.errors import Undetermined, Unreachable
-from topologies.health.observation import Observation, look
-from topologies.health.slots import cluster_slots, require_all_slots
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.slots import cluster_slots, require_all_slots
+from topologies.remedies import Remedy
 from topologies.servers.key_connection import LOOPBACK, KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry

@@ -8,14 +8,14 @@ from itertools import pairwise
 from typing import Any
 from urllib.parse import urlencode
 
+from topologies.docker.network.remote_engine import is_engine_remote
 from topologies.drills.judge.evaluate import Repetition
 from topologies.drills.judge.verdict import Check, Verdict, worst
-from topologies.hosts.remote_engine import is_engine_remote
 from topologies.monitoring.alerts import ALERTS, Alert, filled
 from topologies.monitoring.shared_container import ask
-from topologies.progress import Report
 from topologies.stack.inventory import Inventory
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 CHECK = "alerts"
 LATE_SECONDS = 60

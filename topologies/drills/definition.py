@@ -11,15 +11,15 @@ from topologies.drills.judge.objectives import backup_objectives, policy_of
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
-from topologies.next_steps import Remedy, advised
-from topologies.plural import plural
+from topologies.remedies import Remedy, advised
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.fields.backup import REST
 from topologies.spec.objectives import Objectives
 from topologies.spec.ports_and_subnets import port_shift
 from topologies.stack.inventory import Inventory, Topology
-from topologies.user_files import read_user_text
+from topologies.util.plural import plural
+from topologies.util.user_files import read_user_text
 
 CATALOGUE = Path(__file__).with_name("catalogue")
 Action = Literal[

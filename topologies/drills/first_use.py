@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.errors import ToolkitError
-from topologies.rotation.old_password_use import client_fields
+from topologies.operations.rotation.old_password_use import client_fields
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.spec.user_names import DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import Access
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 FIRST_USE_SECONDS = 30.0
 KEY_COUNTERS = ("keyspace_hits", "keyspace_misses", "rdb_changes_since_last_save")

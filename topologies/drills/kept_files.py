@@ -6,14 +6,14 @@ Some faults lose writes within their objectives. Where those were the drill's ow
 from collections.abc import Collection, Iterator
 
 from topologies.data.kept_folders import delete_folder, merge_folder
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.volumes.kept_files import KeptFiles, has_reviewed, list_kept_files
 from topologies.errors import ToolkitError
-from topologies.health.observation import observe
-from topologies.hosts.kept_files import KeptFiles, has_reviewed, list_kept_files
-from topologies.hosts.node_containers import Containers
-from topologies.next_steps import Remedy
-from topologies.plural import plural
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
-from topologies.waiting import wait_until
+from topologies.util.plural import plural
+from topologies.util.waiting import wait_until
 
 REVIEW_SECONDS = 30
 POLL_SECONDS = 0.5

@@ -5,8 +5,8 @@ from typing import Any
 
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observation import observe
-from topologies.health.shards import live_shards
+from topologies.health.observing.observation import observe
+from topologies.health.observing.shards import live_shards
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.stack.inventory import Access
 

@@ -10,11 +10,11 @@ from datetime import UTC, datetime
 
 from docker.errors import APIError, NotFound
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, create_container, remove_container
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.errors import Busy, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, create_container, remove_container
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
 from topologies.stack.lock import DRILL
 from topologies.stack.runs import is_alive

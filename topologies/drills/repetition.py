@@ -5,6 +5,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
+from topologies.docker.state.update_stack import update_stack
 from topologies.drills import steady_state
 from topologies.drills.alerts import ExpectedAlerts
 from topologies.drills.definition import Drill
@@ -15,14 +16,13 @@ from topologies.drills.history import HistoryFile
 from topologies.drills.load.load_plan import SlotRanges
 from topologies.drills.load.processes import LoadProcesses
 from topologies.errors import ToolkitError
-from topologies.hosts.update_stack import update_stack
-from topologies.next_steps import Remedy, advised
-from topologies.plural import plural
-from topologies.progress import Report
+from topologies.operations.switchover import switchover
+from topologies.remedies import Remedy, advised
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
-from topologies.switchover import switchover
-from topologies.waiting import Wait
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 RECOVERY_SECONDS = 60.0
 """How long to wait for writes after a heal."""

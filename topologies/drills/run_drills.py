@@ -13,10 +13,10 @@ from topologies.drills.report.journal import Journal
 from topologies.drills.runner import DrillRequest, DrillRunner, create_folder
 from topologies.drills.twin import twin_of
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
-from topologies.progress import Report
 from topologies.stack.inventory import Access
 from topologies.stack.program_project import SavedStack
 from topologies.stack.stack import DeployedAccess, origin_of
+from topologies.util.progress import Report
 
 MAX_ATTEMPTS = 4
 """How often a drill is run whose result is void because the machine stalled."""

@@ -11,8 +11,6 @@ from pathlib import Path
 
 import redis
 
-from topologies.converge.hand_back import hand_back
-from topologies.converge.spread_primaries import spread_primaries
 from topologies.drills import steady_state, user_command
 from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
 from topologies.drills.definition import POWERED, SELF_HEALING, Drill
@@ -34,16 +32,18 @@ from topologies.drills.report.journal import Circumstances, CommandResult, Drill
 from topologies.drills.user_command import UserCommand
 from topologies.drills.workloads.registry import why_unsupported
 from topologies.errors import InvalidInput, ToolkitError
-from topologies.health.drift import settings_drift
-from topologies.health.hosts import majority_warnings
-from topologies.health.observation import Observation, observe
+from topologies.health.diagnosing.hosts import majority_warnings
+from topologies.health.observing.drift import settings_drift
+from topologies.health.observing.observation import Observation, observe
 from topologies.monitoring.operations import noted
-from topologies.next_steps import Remedy
-from topologies.progress import Report
+from topologies.operations.converge.hand_back import hand_back
+from topologies.operations.converge.spread_primaries import spread_primaries
+from topologies.remedies import Remedy
 from topologies.servers.announcements import announced_operation
 from topologies.servers.node_connections import Fleet
 from topologies.spec.failover_time import failover_bound
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.util.progress import Report
 
 HISTORY = "history.jsonl"
 REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html", user_command.LOG)

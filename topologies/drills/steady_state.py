@@ -6,17 +6,17 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 from redis.crc import key_slot
 
-from topologies.converge.data_files import save_changes
-from topologies.converge.restart_order import accepts_loss, data_in_memory_only
 from topologies.drills.events import State
 from topologies.drills.faults.targets import Roles
 from topologies.drills.load.load_plan import KEY_PREFIX, SlotRanges
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.diagnosis import Diagnosis, verdict
+from topologies.health.diagnosing.diagnosis import Diagnosis, verdict
 from topologies.health.gather import try_writes
-from topologies.health.observation import NodeState, Observation, look, observe
-from topologies.health.shards import live_shards
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import NodeState, Observation, look, observe
+from topologies.health.observing.shards import live_shards
+from topologies.operations.converge.data_files import save_changes
+from topologies.operations.converge.restart_order import accepts_loss, data_in_memory_only
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import format_slots
 from topologies.stack.inventory import Access, Inventory, NodeEntry

@@ -12,20 +12,27 @@ from typing import Any
 
 from docker.errors import DockerException
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import (
+    ROOT,
+    ContainerDescription,
+    ContainerFailed,
+    Mount,
+    run_container,
+    start_container,
+)
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.containers import HELPER_IMAGE
 from topologies.drills.faults.disk import AGENT
 from topologies.errors import CheckFailed, Undetermined
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container, start_container
-from topologies.hosts.docker_client import docker_client
 from topologies.plan.nodes import Plan
-from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 from topologies.throwaway.isolation import copied_spec
 from topologies.throwaway.removal import remove_abandoned
 from topologies.throwaway.stack import ThrowawayStack, throwaway_stack
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 PURPOSE = "twin"
 READY_SECONDS = 30.0

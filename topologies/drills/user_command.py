@@ -17,10 +17,10 @@ from urllib.parse import quote
 from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.report.journal import CommandResult
-from topologies.progress import Report
 from topologies.stack.connection_variables import variables
 from topologies.stack.inventory import Access
 from topologies.throwaway.isolation import without_connection
+from topologies.util.progress import Report
 
 LOG = "command.log"
 STOP_SECONDS = 5.0

@@ -3,8 +3,8 @@
 import hashlib
 import json
 
+from topologies.docker.containers.container import ContainerDescription, Mount, Port
 from topologies.endpoint.files import FOLDER, boot_files
-from topologies.hosts.container import ContainerDescription, Mount, Port
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import LABEL_PREFIX, Plan
 from topologies.stack.endpoint_entry import EndpointEntry

@@ -6,7 +6,7 @@ paused primary as soon as it sees that a replica with all of its writes was prom
 
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import text
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 RELEASE_SECONDS = 1.0
 POLL_SECONDS = 0.002

@@ -1,0 +1,1 @@
+"""Whether a stack is healthy: `observing` reads facts, `diagnosing` judges them, and `gather.py` chooses what to read."""

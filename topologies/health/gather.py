@@ -1,22 +1,23 @@
-"""Gathers the facts about a stack's servers, containers and volumes. `topologies/examination.py` adds the others."""
+"""Gathers the facts about a stack's servers, containers and volumes. `topologies/checks/examination.py` adds the others."""
 
 from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+from topologies.docker.containers.container_comparison import SET_BACK
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.docker.volumes.node_volumes import read_volumes
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.blocked_nodes import blocked_nodes
-from topologies.health.container_drift import container_drift
-from topologies.health.drift import settings_drift
-from topologies.health.endpoint_problems import misrouted_endpoints
-from topologies.health.facts import PAUSED, Facts
-from topologies.health.lost_shards import lost_shards, may_have_backups
-from topologies.health.observation import Observation, look
-from topologies.health.problems import find_problems
-from topologies.health.sync_loops import find_sync_loops
-from topologies.hosts.container_comparison import SET_BACK
-from topologies.hosts.node_volumes import read_volumes
-from topologies.hosts.stack_engines import StackEngines
+from topologies.health.diagnosing.lost_shards import lost_shards
+from topologies.health.diagnosing.problems import find_problems
+from topologies.health.observing.backups import may_have_backups
+from topologies.health.observing.blocked_nodes import blocked_nodes
+from topologies.health.observing.container_drift import container_drift
+from topologies.health.observing.drift import settings_drift
+from topologies.health.observing.endpoint_routes import misrouted_endpoints
+from topologies.health.observing.facts import PAUSED, Facts
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.sync_loops import find_sync_loops
 from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Link, Refused
 from topologies.stack.inventory import Access, Inventory
 
@@ -96,3 +97,14 @@ def needs_convergence(access: Access) -> bool:
     if misrouted_endpoints(access, observation):
         return True
     return any(drift.what in SET_BACK for drift in container_drift(access.inventory))
+
+
+def describe_drift(access: Access) -> tuple[str, ...]:
+    """Describe each drift in a sentence. If the servers cannot be queried, return that error instead."""
+    try:
+        with Fleet(access) as fleet:
+            observation = look(fleet, access.inventory)
+            problems = (problem.text for problem in find_problems(observation, access.inventory))
+            return (*problems, *map(str, settings_drift(fleet, access, observation)))
+    except ToolkitError as error:
+        return (str(error),)

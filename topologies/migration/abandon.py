@@ -1,17 +1,17 @@
 """Gives a migration up: nothing that applications have written is lost, wherever they are."""
 
-from topologies.converge.closed_nodes import open_nodes
 from topologies.data.copy.copy_snapshots import empty
 from topologies.data.copy.target_shards import find_targets
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health.observation import Observation, observe
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.observation import Observation, observe
 from topologies.migration.copy_and_follow import has_taken_over
 from topologies.migration.cut_over import open_stack
 from topologies.migration.record import read_record, refuse_during_return
 from topologies.migration.relay import forget_everything
 from topologies.migration.release import give_up, release_source, source_to_release
 from topologies.migration.return_risk import find_return_risk
+from topologies.operations.converge.closed_nodes import open_nodes
 from topologies.servers.closed_for_restore import is_for_migration, is_given_up
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import MIGRATION

@@ -3,13 +3,12 @@
 from collections.abc import Iterator, Sequence, Set
 from contextlib import ExitStack, contextmanager
 
-from topologies.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
 from topologies.data.copy.copy_snapshots import FAILOVER_SECONDS, POLL_SECONDS, empty, require_empty, require_room
 from topologies.data.copy.opaque_keys import require_faithful_copies
 from topologies.data.copy.target_shards import TargetMoved, TargetShards, connect, disconnect, find_targets
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.health.observation import observe
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.observation import observe
 from topologies.migration.comparison import Compared
 from topologies.migration.mirror import Mirror, open_mirror
 from topologies.migration.obstacles import require_no_obstacle, require_same_time
@@ -30,17 +29,18 @@ from topologies.migration.source_flows import Flows, Status, Watch
 from topologies.migration.source_server import SourceConnection
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import stack_as_source, stack_as_target
-from topologies.modules.search import index_names, shown
-from topologies.next_steps import Remedy, advised
-from topologies.progress import Report
+from topologies.operations.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
+from topologies.remedies import Remedy, advised
 from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
 from topologies.spec.engine_versions import version_key
+from topologies.spec.modules.search import index_names, shown
 from topologies.stack.inventory import Access
 from topologies.stack.lock import MIGRATION
 from topologies.stack.stack import locks_of
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 MOST_BEGINNINGS = 3
 

@@ -5,18 +5,9 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, replace
 
-from topologies.converge.closed_nodes import (
-    close_next_starts,
-    close_nodes,
-    mark_running_nodes,
-    open_nodes,
-    prepared_mark,
-    reopen_nodes,
-    telling_what_stays_closed,
-)
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, HoldsData, ToolkitError
-from topologies.health.observation import observe
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.observation import observe
 from topologies.migration.copy_and_follow import require_limits, resumed
 from topologies.migration.obstacles import require_no_obstacle, require_same_time
 from topologies.migration.record import Record, prepared_record, read_record, refuse_during_return, write_record
@@ -27,12 +18,21 @@ from topologies.migration.source import Source, no_return_to
 from topologies.migration.source_flows import Flows, Status, Watch, now_ms, remove_checkpoints
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
-from topologies.next_steps import Blank, Remedy
-from topologies.progress import Report
+from topologies.operations.converge.closed_nodes import (
+    close_next_starts,
+    close_nodes,
+    mark_running_nodes,
+    open_nodes,
+    prepared_mark,
+    reopen_nodes,
+    telling_what_stays_closed,
+)
+from topologies.remedies import Blank, Remedy
 from topologies.servers.closed_for_restore import CHECK, is_for_migration
 from topologies.stack.inventory import Access
 from topologies.stack.lock import MIGRATION
 from topologies.stack.stack import locks_of
+from topologies.util.progress import Report
 
 REACH_SECONDS = 5.0
 """Timeout for the last changes. When it expires, the switch is undone and writes resume on the old side."""

@@ -6,11 +6,9 @@ from typing import Any
 
 import yaml
 
-from topologies.byte_sizes import MIB, write_bytes
 from topologies.migration.module_obstacles import entry_like_source
 from topologies.migration.source import no_return_to
 from topologies.migration.source_facts import OFTEN_DISABLED, SourceFacts
-from topologies.modules.known import BUNDLED, KNOWN
 from topologies.security.acl_rules import DATA_NODES
 from topologies.spec.acl_syntax import allowed_commands, read_rules
 from topologies.spec.engine_versions import (
@@ -24,10 +22,12 @@ from topologies.spec.engine_versions import (
 from topologies.spec.fields.engine import ALL_MODULES
 from topologies.spec.fields.stack import ReplicationSpec, Spec
 from topologies.spec.load import parse_spec
+from topologies.spec.modules.known import BUNDLED, KNOWN
 from topologies.spec.server_commands import command_categories
 from topologies.spec.server_parameters import OWNED, parameter_defaults
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import DEFAULT_DATABASES
+from topologies.util.byte_sizes import MIB, write_bytes
 
 SMALLEST_BYTES = 256 * MIB
 ROOM = 2

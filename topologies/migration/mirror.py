@@ -28,12 +28,12 @@ from topologies.migration.source import Source
 from topologies.migration.source_facts import count_calls
 from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client
 from topologies.migration.stream_commands import Key, by_database
-from topologies.modules import search, time_series
-from topologies.modules.known import NOTIFYING
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
+from topologies.spec.modules import search, time_series
+from topologies.spec.modules.known import NOTIFYING
 from topologies.stack.inventory import Engine
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""

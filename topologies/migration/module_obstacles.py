@@ -9,12 +9,12 @@ from topologies.data.scratch_server import ScratchConnection
 from topologies.migration.source import Source
 from topologies.migration.source_facts import HIDDEN_INDEXES, SourceFacts
 from topologies.migration.source_server import binary_connection
-from topologies.modules import known, search, time_series
-from topologies.modules.known import BUNDLED, KNOWN, Module
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
 from topologies.spec.engine_versions import version_key
 from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
+from topologies.spec.modules import known, search, time_series
+from topologies.spec.modules.known import BUNDLED, KNOWN, Module
 
 ANY = "?"
 """The name of a module that a spec gives by an unknown path, or leaves to an image of the user's."""

@@ -16,13 +16,13 @@ from topologies.migration.source import Source
 from topologies.migration.source_facts import SourceFacts, count_expiring_hashes, count_in_keyspace, read_facts
 from topologies.migration.source_server import SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import OLDEST
-from topologies.progress import Report
 from topologies.servers.capacity import Capacity
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, items
 from topologies.spec.engine_versions import Release, reads_data_of, release
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import database_limit
+from topologies.util.progress import Report
 
 CORE_TYPES = frozenset({b"string", b"list", b"set", b"zset", b"hash", b"stream"})
 SCAN_COUNT = 1000

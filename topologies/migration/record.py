@@ -13,7 +13,7 @@ from topologies.migration.relay import TO_STACK, prepared_file, read_file, relay
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login
 from topologies.migration.target import stack_login
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.stack.pulumi import load_access
 
 FILE = "record.json"

@@ -23,23 +23,23 @@ from docker.models.containers import Container
 from topologies.backup.restore.compatibility import reading_problem
 from topologies.data.scratch_content import USER_ID
 from topologies.data.scratch_server import ScratchConnection, ScratchServer, by_shortest_way, image_and_command
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.node_images import engine_for
+from topologies.docker.network.remote_engine import require_local_engine
+from topologies.docker.volumes.volume_files import read_from
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Port, create_container, remove_container
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images.node_images import engine_for
-from topologies.hosts.remote_engine import require_local_engine
-from topologies.hosts.volume_files import read_from
 from topologies.migration.relay_routes import HOST_NETWORK, Route, find_routes
 from topologies.migration.source import RELAY_NAME, Source
 from topologies.migration.source_server import Login, SourceServer
-from topologies.modules.known import loaded_modules
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.replies import info_fields
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.spec.modules.known import loaded_modules
 from topologies.stack.inventory import Engine
-from topologies.waiting import Wait, wait_until
+from topologies.util.waiting import Wait, wait_until
 
 TO_STACK, FROM_STACK, MIRROR = "migration", "return of a migration", "mirror of a migration"
 """Purposes of relays: the migration, its reversal, and the mirror of a source that refuses replication."""

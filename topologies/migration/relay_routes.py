@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from topologies.hosts.container import DEFAULT_NETWORK
+from topologies.docker.containers.container import DEFAULT_NETWORK
 
 HOST_NETWORK = "host"
 DESKTOP_HOST = "host.docker.internal"

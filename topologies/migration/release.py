@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 
+from topologies.docker.engine.docker_client import is_without_engine
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.hosts.docker_client import is_without_engine
 from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
 from topologies.migration.source import Source, find_again
@@ -13,7 +13,7 @@ from topologies.migration.source_flows import remove_checkpoints
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
-from topologies.next_steps import Blank, Remedy
+from topologies.remedies import Blank, Remedy
 from topologies.stack.pulumi import load_access
 
 

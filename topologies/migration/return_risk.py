@@ -10,9 +10,9 @@ from topologies.migration.source_server import Login, SourceConnection, SourceSe
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.stream_commands import Key
 from topologies.migration.target import stack_as_source
-from topologies.plural import plural
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
 from topologies.stack.inventory import Access
+from topologies.util.plural import plural
 
 FEWEST = 0.1
 """A stack that holds a smaller part of the source's keys has probably lost its data, for example with its memory."""

@@ -35,14 +35,14 @@ from topologies.migration.stream_commands import (
     key_positions,
 )
 from topologies.migration.target import Target
-from topologies.modules import search, time_series
 from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap
 from topologies.servers.replies import info_fields, keys_by_database
 from topologies.servers.resp import packed
 from topologies.spec.engine_versions import version_key
+from topologies.spec.modules import search, time_series
 from topologies.stack.inventory import database_limit
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 AS_COMMANDS = (Path(__file__).parent / "pack_as_commands.lua").read_bytes()
 FIRST_WITH_FUNCTIONS = (7, 0)

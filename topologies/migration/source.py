@@ -17,7 +17,7 @@ from topologies.servers.replies import cluster_nodes, items, keys_by_database, p
 from topologies.spec.engine_versions import version_key
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import DEFAULT_DATABASES, Topology
-from topologies.user_files import read_pem
+from topologies.util.user_files import read_pem
 
 SCHEMES = {"redis": False, "rediss": True}
 RELAY_NAME = "relay.redis-topologies"

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 
 from topologies.migration.source import Source
 from topologies.migration.source_server import SourceConnection
-from topologies.modules.known import module_versions
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply, data_memory_bytes, info_fields, items, keys_by_database, pairs, text
+from topologies.spec.modules.known import module_versions
 
 EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")
 """How Redis and Valkey count the hashes with fields that expire, in INFO keyspace."""

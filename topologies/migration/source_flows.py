@@ -26,10 +26,10 @@ from topologies.migration.source_facts import read_facts
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.surplus import count_surplus, remove_surplus
 from topologies.migration.target import Target
-from topologies.modules import search
-from topologies.progress import Report
 from topologies.servers.replies import data_memory_bytes
-from topologies.waiting import Wait
+from topologies.spec.modules import search
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 T = TypeVar("T")
 

@@ -14,10 +14,10 @@ from typing import Any
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection
-from topologies.modules.known import UNFLAGGED_WRITES, Uncategorised, module_versions
-from topologies.progress import Report
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import items, keys_by_database, text
+from topologies.spec.modules.known import UNFLAGGED_WRITES, Uncategorised, module_versions
+from topologies.util.progress import Report
 
 PAUSE_MS = 15_000
 """The pause expires after this time, in case this process is killed."""

@@ -16,10 +16,10 @@ from redis.crc import key_slot
 
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import CheckFailed
-from topologies.modules.known import UNREPEATABLE
-from topologies.modules.time_series import RULE_COMMANDS, takes_own_time
 from topologies.servers.replication_stream import Command
 from topologies.servers.resp import packed
+from topologies.spec.modules.known import UNREPEATABLE
+from topologies.spec.modules.time_series import RULE_COMMANDS, takes_own_time
 
 Key = tuple[int, bytes]
 """A database and the name of a key there."""

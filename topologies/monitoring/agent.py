@@ -27,7 +27,7 @@ from topologies.monitoring.networking import Networking
 from topologies.monitoring.open_alerts import OpenAlerts
 from topologies.monitoring.roles import Roles
 from topologies.monitoring.stack_metrics import stack_metrics
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 POLL_SECONDS = 1.0
 START_SECONDS = 30

@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from string import Template
 from typing import Any, Literal
 
-from topologies.byte_sizes import MIB
-from topologies.health.observation import STANDBY_LAG_SECONDS
+from topologies.health.observing.observation import STANDBY_LAG_SECONDS
 from topologies.monitoring import runbook
 from topologies.monitoring.receivers import HEARTBEAT
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.default_objectives import objectives_of, policy_of
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
+from topologies.util.byte_sizes import MIB
 
 GUIDE = "docs/guide/monitoring.md"
 RESTART_SECONDS = 60

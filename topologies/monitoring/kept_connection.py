@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 from redis.exceptions import RedisError, ResponseError
 
-from topologies.health.obstacles import Obstacle, drops_connections, obstacle_in
+from topologies.health.observing.obstacles import Obstacle, drops_connections, obstacle_in
 from topologies.servers.connect import new_connection
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on

@@ -14,15 +14,15 @@ from typing import Any
 from docker.errors import APIError, NotFound
 from pydantic import BaseModel, Field
 
+from topologies.docker.containers.node_containers import run_script
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError, Unreachable
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_containers import run_script
 from topologies.monitoring import image, local_http
 from topologies.monitoring.deliveries import TEST_LABEL, Delivery
 from topologies.monitoring.receivers import HEARTBEAT
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 TEST_ALERT = "RedisTestAlert"
 TEST_SECONDS = 30

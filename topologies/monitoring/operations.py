@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from topologies.hosts.docker_cli import docker_command
+from topologies.docker.engine.docker_cli import docker_command
 from topologies.monitoring import image
 from topologies.stack.inventory import Inventory
 

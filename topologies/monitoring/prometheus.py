@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from topologies.health.obstacles import SIGNS
+from topologies.health.observing.obstacles import SIGNS
 from topologies.monitoring.alerts import rules
 from topologies.monitoring.container_config import helpers_job, through_exporter
 from topologies.monitoring.targets import backup_targets, exporter_address, scrape_targets

@@ -3,9 +3,9 @@
 import json
 import subprocess
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, run_command
 from topologies.errors import InvalidInput, ToolkitError
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, run_command
 from topologies.monitoring import image
 from topologies.monitoring.container_config import alertmanager_config
 from topologies.monitoring.receivers import Block, redact, split

@@ -8,7 +8,7 @@ from topologies.monitoring.alerts import rules
 from topologies.monitoring.image import AUTHORITY_NOTICE, ELSEWHERE
 from topologies.monitoring.receivers import receiver_block
 from topologies.monitoring.targets import USER, backup_targets, disk_targets, endpoint_targets, scrape_targets
-from topologies.rotation.authority import authority_term
+from topologies.operations.rotation.authority import authority_term
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.stack.inventory import Inventory
 

@@ -10,7 +10,7 @@ from threading import Lock
 from typing import Any
 
 from topologies.errors import ToolkitError
-from topologies.health.obstacles import Obstacle
+from topologies.health.observing.obstacles import Obstacle
 from topologies.monitoring.exposition import label_text
 from topologies.monitoring.kept_connection import KeptConnection, Server
 from topologies.security.certificate_lifetimes import alarm_time

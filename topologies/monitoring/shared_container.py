@@ -18,22 +18,22 @@ from typing import Any
 
 from docker.errors import APIError, NotFound
 
+from topologies.docker.containers.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container
+from topologies.docker.containers.container_code import bootstrap, pack
+from topologies.docker.engine.docker_client import address_of, docker_client, is_local
+from topologies.docker.engine.host_network import listening
 from topologies.errors import Busy, ToolkitError, Unreachable
-from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port, create_container
-from topologies.hosts.container_code import bootstrap, pack
-from topologies.hosts.docker_client import address_of, docker_client, is_local
-from topologies.hosts.host_network import listening
 from topologies.monitoring import image, networking, runbook
 from topologies.monitoring.local_http import fetch
 from topologies.monitoring.networking import Networking
 from topologies.monitoring.notifications import find_container, read_state
 from topologies.monitoring.receiver_check import require_valid_receivers
-from topologies.next_steps import Remedy
 from topologies.paths import PACKAGE
 from topologies.plan.nodes import LABEL_PREFIX
+from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import MONITORING_OCTET
-from topologies.waiting import Wait, retry
+from topologies.util.waiting import Wait, retry
 
 AGENT = "topologies.monitoring.agent"
 CODE = "code.b64"

@@ -2,14 +2,14 @@
 
 from dataclasses import replace
 
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.certificates import day
-from topologies.health.facts import Facts
-from topologies.hosts.docker_client import docker_client
+from topologies.health.observing.facts import Facts
 from topologies.monitoring.notifications import Notifications, OlderRelease, Silence, State
 from topologies.monitoring.receivers import HEARTBEAT
-from topologies.next_steps import as_message
+from topologies.remedies import as_message
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.util.dates import day
 
 
 def add_monitoring(facts: Facts) -> Facts:

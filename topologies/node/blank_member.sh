@@ -1,7 +1,7 @@
 # A cluster node without slots may be blank, at the address of a primary whose volume is gone. That primary's replicas dial the address and
 # would copy nothing over everything, and nobody elects them: a node whose address answers with another id is never declared failed.
 # So this node delays every full sync without end, and has the best of them promoted (docs/decisions/who-may-be-primary.md).
-NEVER_SECONDS=1000000 # as in topologies/health/parameters.py
+NEVER_SECONDS=1000000 # as in topologies/health/observing/parameters.py
 
 withholding_lines() { printf 'repl-diskless-sync yes\nrepl-diskless-sync-max-replicas 0\nrepl-diskless-sync-delay %s\n' "$NEVER_SECONDS"; }
 
@@ -45,7 +45,7 @@ has_a_place() {
     case $line in *myself,slave* | *connected\ [0-9]*) ;; *) [ "$(me CLUSTER INFO | field cluster_slots_assigned)" = 16384 ] ;; esac
 }
 
-# Runs beside the server until the delay is as declared. Convergence sets it sooner (topologies/converge/cluster.py).
+# Runs beside the server until the delay is as declared. Convergence sets it sooner (topologies/operations/converge/cluster.py).
 withhold_copies() {
     local orphaned_at=''
     while alive; do

@@ -56,7 +56,7 @@ set_aside() {
 }
 OUTDATED="is from earlier settings and must not be loaded"
 
-# Sets aside the files of a node that the stack has since replaced (topologies/hosts/left_volumes.py). The mark is removed last.
+# Sets aside the files of a node that the stack has since replaced (topologies/docker/volumes/left_volumes.py). The mark is removed last.
 set_aside_files_of_former_node() {
     grep -qx 'left the stack' "$DATA/identity" 2>/dev/null || return 0
     set_aside "$OUTDATED" "$DATA/appendonlydir" "$DATA/dump.rdb" "$DATA"/*.conf "$DATA/fenced" "$DATA/restored" "$DATA/start-anyway"

@@ -25,7 +25,7 @@ is_stopping() {
 # True when no database has a key; false when the server does not answer.
 has_no_keys() { case $(me INFO keyspace) in *db[0-9]*) return 1 ;; '# Keyspace'*) ;; *) return 1 ;; esac; }
 
-# True when convergence has marked this node as one that left the stack (topologies/converge/scaling.py), and it is really outside.
+# True when convergence has marked this node as one that left the stack (topologies/operations/converge/scaling.py), and it is really outside.
 has_left() {
     case $(own_title) in *" left") ;; *) return 1 ;; esac
     if [ "$TOPOLOGY" = cluster ]; then
@@ -56,7 +56,7 @@ candidate() {
     case " $PEERS " in *" $1 "*) echo "$priority 0 $2 $1" ;; *) echo "$priority 1 $2 $1" ;; esac
 }
 
-# best_candidate REPLICAS: declared ones come before temporary ones (topologies/converge/temporary_replicas.py), and then the most advanced.
+# best_candidate REPLICAS: declared ones come before temporary ones (topologies/operations/converge/temporary_replicas.py), and then the most advanced.
 best_candidate() {
     [ -n "$1" ] && printf '%s\n' "$1" | {
         local address offset
@@ -216,7 +216,7 @@ hand_over_replication() {
 
 is_rewritten() { ! me INFO persistence | grep -qE '^aof_rewrite_(in_progress|scheduled):1'; }
 
-# Redis loads hash fields wrongly from commands whose expiry has passed by then (topologies/advice/field_expiry.py), but not from
+# Redis loads hash fields wrongly from commands whose expiry has passed by then (topologies/tuning/field_expiry.py), but not from
 # a base file. A replica needs none: it copies its primary after a start. An unfinished rewrite leaves the files as they are.
 rewrite_field_expiries() {
     local info

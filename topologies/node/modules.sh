@@ -11,7 +11,7 @@ module_arguments() {
     local path arguments
     bus_arguments
     { declared_modules; modules_by_hand; } | while read -r path arguments; do
-        # So that DUMP, and with it every move of slots, keeps compaction rules (topologies/modules/known.py).
+        # So that DUMP, and with it every move of slots, keeps compaction rules (topologies/spec/modules/known.py).
         case $path in *timeseries.so) arguments="$arguments DEUBG_FORCE_RULE_DUMP enable" ;; esac
         if [ -f "$path" ]; then echo "--loadmodule $path $arguments"; elif [ -n "$path" ]; then say "there is no module $path" >&2; fi
     done

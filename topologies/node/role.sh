@@ -179,7 +179,7 @@ server_conf_lines() {
     own_lines || return
     [ -z "$append_only" ] || printf 'appendonly %s\n' "$append_only"
     ! awaits_its_log || echo 'save 60 1' # or it would save nothing until the next `up`
-    # Nothing is evicted before the data was compared with the backup. The limit returns in topologies/converge/closed_nodes.py.
+    # Nothing is evicted before the data was compared with the backup. The limit returns in topologies/operations/converge/closed_nodes.py.
     [ ! -e "$DATA/fenced" ] || printf 'aclfile %s/fenced.acl\nmaxmemory 0\n' "$DATA"
     promotion_bar || return
     [ "$TOPOLOGY" != cluster ] || has_cluster_role || withholding_lines

@@ -2,9 +2,9 @@
 
 from collections import Counter, deque
 
-from topologies.health.hosts import way_out_of_zone
-from topologies.health.observation import Observation
-from topologies.health.shards import live_shards
+from topologies.health.diagnosing.hosts import way_out_of_zone
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.shards import live_shards
 from topologies.stack.inventory import Inventory
 
 

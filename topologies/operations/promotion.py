@@ -10,28 +10,28 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 
-from topologies.converge.converge import reach_shape
-from topologies.converge.hand_back import sole_primary
-from topologies.converge.sentinels import decide_sentinels
-from topologies.converge.standby_links import await_links, give_way
-from topologies.converge.standby_roles import demote, out_of_standby, send
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.health.observation import Observation, look, observe
-from topologies.health.preconditions import require_promotable
-from topologies.next_steps import Advice, Remedy, advised
-from topologies.progress import Report
+from topologies.health.diagnosing.preconditions import require_promotable
+from topologies.health.observing.observation import Observation, look, observe
+from topologies.operations.converge.converge import reach_shape
+from topologies.operations.converge.hand_back import sole_primary
+from topologies.operations.converge.sentinels import decide_sentinels
+from topologies.operations.converge.standby_links import await_links, give_way
+from topologies.operations.converge.standby_roles import demote, out_of_standby, send
+from topologies.operations.standby.compatibility import require_compatible
+from topologies.operations.standby.record import Record, best_copy, knowing_last_promotion, recorded_site
+from topologies.operations.standby.site import Site, answering, foreign_source, is_other_site_up, other_site
+from topologies.operations.standby.source import Source
+from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of
+from topologies.operations.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
+from topologies.remedies import Advice, Remedy, advised
 from topologies.servers.node_connections import Command, Fleet, Link
 from topologies.servers.replies import Replication, server_info, text
 from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
-from topologies.standby.compatibility import require_compatible
-from topologies.standby.record import Record, best_copy, knowing_last_promotion, recorded_site
-from topologies.standby.site import Site, answering, foreign_source, is_other_site_up, other_site
-from topologies.standby.source import Source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of
-from topologies.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
-from topologies.waiting import retry, wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import retry, wait_until
 
 PAUSED_SECONDS = 1.0
 """Time for the standby to catch up while writes wait. Sentinels take a primary that pauses much longer for dead."""

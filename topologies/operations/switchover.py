@@ -14,21 +14,21 @@ from dataclasses import dataclass, replace
 
 from topologies.endpoint.handover import release_endpoints
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
-from topologies.health.cluster_problems import can_elect
-from topologies.health.copies import describe_stale, newest_first
-from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, declared_min_replicas, look
-from topologies.health.preconditions import require_promoter, sentinels_that_know
-from topologies.health.shards import live_shard_of, live_shards
-from topologies.health.slots import cluster_slots
-from topologies.next_steps import Remedy
-from topologies.progress import Report
+from topologies.health.diagnosing.cluster_problems import can_elect
+from topologies.health.diagnosing.copies import describe_stale, newest_first
+from topologies.health.diagnosing.preconditions import require_promoter, sentinels_that_know
+from topologies.health.observing.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, declared_min_replicas, look
+from topologies.health.observing.shards import live_shard_of, live_shards
+from topologies.health.observing.slots import cluster_slots
+from topologies.remedies import Remedy
 from topologies.servers.elections import election_seconds, has_recent_election
 from topologies.servers.node_connections import Command, Fleet, Link, Refused
 from topologies.servers.replies import Replication, Reply, items, pairs, sentinel_entry
 from topologies.servers.replies import role as parse_role
 from topologies.servers.sentinel_hello import pass_on_primary
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
-from topologies.waiting import Wait, wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, wait_until
 
 POLL_SECONDS = 0.004
 KEEP_UP_SECONDS = 1.0

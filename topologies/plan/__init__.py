@@ -1,0 +1,1 @@
+"""What a spec results in: nodes, placement, addresses, memory, configuration files and outputs. Pure."""

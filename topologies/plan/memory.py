@@ -1,8 +1,8 @@
 """How much memory the container of a node may use, and how much of it clients may fill. All sizes in bytes."""
 
-from topologies.byte_sizes import MIB, format_bytes, write_bytes
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, warn
+from topologies.util.byte_sizes import MIB, format_bytes, write_bytes
 
 OVERHEAD = 64 * MIB
 """Server code, allocator slack and the start script (an idle node takes about 10 MB), and part of the client buffers."""

@@ -1,6 +1,5 @@
 """The declared server parameters, formatted as servers report them, so that they can be compared with live values."""
 
-from topologies.byte_sizes import MIB
 from topologies.plan.memory import PUBSUB_BUFFER, client_buffers, client_limits
 from topologies.plan.nodes import Kind
 from topologies.spec.default_objectives import policy_of
@@ -8,6 +7,7 @@ from topologies.spec.fields.backup import AOF_TIMESTAMPS
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT
 from topologies.spec.server_parameters import parameter_text
+from topologies.util.byte_sizes import MIB
 
 DEFAULT_MAXCLIENTS = 10000
 RESERVED_FILES = 64

@@ -1,7 +1,7 @@
 """A spec in half a sentence."""
 
-from topologies.plural import plural
 from topologies.spec.fields.stack import Spec
+from topologies.util.plural import plural
 
 
 def shape(spec: Spec) -> str:

@@ -10,7 +10,6 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from topologies.byte_sizes import format_bytes
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.guarantees import guarantees
 from topologies.plan.host_losses import host_losses
@@ -18,6 +17,7 @@ from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.objectives_view import objectives_data, objectives_view
 from topologies.plan.shape import shape
 from topologies.spec.problems import SpecFindings
+from topologies.util.byte_sizes import format_bytes
 
 SLOTS = 16384
 NARROW_TABLE_WIDTH = 78

@@ -1,0 +1,1 @@
+"""The Pulumi program and its components, and the steps that `up` and `down` run around Pulumi."""

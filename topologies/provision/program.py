@@ -14,19 +14,17 @@ import docker
 import pulumi
 from docker.errors import DockerException
 
-from topologies.byte_sizes import MIB, format_bytes
+from topologies.docker.containers.container_comparison import FIXED, declared_container, live_container
+from topologies.docker.containers.owned_objects import inherited_labels
+from topologies.docker.engine.agent_engine import this_engine
+from topologies.docker.engine.docker_cli import require_no_other_context
+from topologies.docker.engine.docker_client import address_of, clients_of, is_local
+from topologies.docker.engine.docker_context import is_same_address
+from topologies.docker.engine.engine_state import EngineState, joined, read_state
+from topologies.docker.engine.host_network import has_address, listening
+from topologies.docker.network.free_addresses import ALL_PORTS
+from topologies.docker.volumes.volume_files import declared_maxmemory, with_existing_nodes, with_unused_volumes
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
-from topologies.hosts.agent_engine import this_engine
-from topologies.hosts.container_comparison import FIXED, declared_container, live_container
-from topologies.hosts.docker_cli import require_no_other_context
-from topologies.hosts.docker_client import address_of, clients_of, is_local
-from topologies.hosts.docker_context import is_same_address
-from topologies.hosts.engine_state import EngineState, joined, read_state
-from topologies.hosts.free_addresses import ALL_PORTS
-from topologies.hosts.host_network import has_address, listening
-from topologies.hosts.owned_objects import inherited_labels
-from topologies.hosts.volume_files import declared_maxmemory, with_existing_nodes, with_unused_volumes
-from topologies.next_steps import Remedy, advised
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing_of, preferred_index
 from topologies.plan.certificates import certified_names
@@ -50,7 +48,7 @@ from topologies.provision.resources.provider_engine import bind_to_engine, warn_
 from topologies.provision.resources.running_program import running_home, running_settings
 from topologies.provision.resources.stack_images import with_images
 from topologies.provision.resources.topology import Topology, TopologyArgs
-from topologies.pulumi_cli.failure_log import as_failure, record
+from topologies.remedies import Remedy, advised
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
@@ -60,8 +58,10 @@ from topologies.stack.absent_hosts import absent_hosts, forgotten_hosts
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE, Locks
+from topologies.stack.pulumi_cli.failure_log import as_failure, record
 from topologies.stack.spec_project import SpecProject
 from topologies.stack.stack_config import OWNER_KEY, PROJECT
+from topologies.util.byte_sizes import MIB, format_bytes
 
 if TYPE_CHECKING:
     from topologies.provision.preflight.change_preview import ChangePreview
@@ -221,7 +221,7 @@ def prepare_spec(spec: Spec, instance: Instance, is_deployed: bool = False) -> T
 def _require_source(plan: Plan, is_new: bool) -> None:
     """Check the source of a new standby. An existing standby must come up even if its source is lost."""
     if plan.spec.standby_of and is_new:
-        from topologies.converge.standby_links import require_source  # noqa: PLC0415 - slow, and few stacks are standbys
+        from topologies.operations.converge.standby_links import require_source  # noqa: PLC0415 - slow, and few stacks are standbys
 
         require_source(plan.stack, plan.spec)
 

@@ -4,18 +4,18 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from topologies.converge.cluster import shard_primary
-from topologies.converge.converge import refuse_strangers
-from topologies.converge.silent_nodes import given_up, hangs
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.cluster_problems import Evidence
+from topologies.health.diagnosing.cluster_problems import Evidence
 from topologies.health.gather import with_ages
-from topologies.health.observation import Observation, look
-from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.slots import ClusterSlots, HalfMovedSlot, cluster_slots
+from topologies.operations.converge.cluster import shard_primary
+from topologies.operations.converge.converge import refuse_strangers
+from topologies.operations.converge.silent_nodes import given_up, hangs
+from topologies.operations.reshard.journal import Journal, JournalState
 from topologies.repair.findings import repairable
 from topologies.repair.problem_types import ClusterProblem
-from topologies.reshard.journal import Journal, JournalState
 from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet

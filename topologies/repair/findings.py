@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from topologies.errors import Unreachable
-from topologies.health.cluster_problems import Evidence, SlotFindings, grouped, is_gone
-from topologies.health.slots import ClusterSlots
+from topologies.health.diagnosing.cluster_problems import Evidence, SlotFindings, grouped, is_gone
+from topologies.health.observing.slots import ClusterSlots
 from topologies.repair.problem_types import (
     ClusterProblem,
     ForeignNode,

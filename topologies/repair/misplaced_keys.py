@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from topologies.errors import CheckFailed, Unreachable
+from topologies.operations.reshard.migrate import migrate_command
 from topologies.repair.problem_types import MisplacedKeys
-from topologies.reshard.migrate import migrate_command
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused

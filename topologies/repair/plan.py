@@ -12,12 +12,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal, get_args
 
-from topologies.converge.actions import Action, Word
-from topologies.health.diagnosis import Diagnosis
-from topologies.health.functions import LibraryDifference
-from topologies.health.problem_types import SlotsClaimedTwice, SlotsWithoutPrimary, UnassignedSlots, UnfinishedSlotMove, shorten
-from topologies.next_steps import Remedy, advised
-from topologies.plural import plural
+from topologies.health.diagnosing.diagnosis import Diagnosis
+from topologies.health.diagnosing.functions import LibraryDifference
+from topologies.health.diagnosing.problem_types import (
+    SlotsClaimedTwice,
+    SlotsWithoutPrimary,
+    UnassignedSlots,
+    UnfinishedSlotMove,
+    shorten,
+)
+from topologies.operations.converge.actions import Action, Word
+from topologies.remedies import Remedy, advised
 from topologies.repair.problem_types import (
     ClusterProblem,
     ForeignNode,
@@ -30,6 +35,7 @@ from topologies.repair.problem_types import (
 )
 from topologies.servers.replies import ranges_of
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 Stage = Literal[
     "restart", "takeover", "yield", "meet", "assign", "convince", "roles", "home", "finish", "forget", "functions", "converge",

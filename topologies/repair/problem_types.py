@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from topologies.health.problem_types import (
+from topologies.health.diagnosing.problem_types import (
     SlotsClaimedTwice,
     SlotsWithoutPrimary,
     StackState,
@@ -10,7 +10,7 @@ from topologies.health.problem_types import (
     UnfinishedSlotMove,
     shorten,
 )
-from topologies.plural import plural
+from topologies.util.plural import plural
 
 
 class _ClusterProblem:

@@ -12,29 +12,29 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from topologies.converge.actions import act
-from topologies.converge.converge import converge, reach_shape, refuse_strangers
-from topologies.converge.functions import copy_functions
-from topologies.converge.hand_back import hand_back
-from topologies.converge.lost_data import settle_lost_data
-from topologies.converge.wait_until_settled import await_settled
+from topologies.checks.examination import gather_sites
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import Busy, CheckFailed, ToolkitError
-from topologies.examination import gather_sites
-from topologies.health.diagnosis import diagnose
-from topologies.health.functions import library_differences
-from topologies.health.observation import Observation, look
-from topologies.health.problem_types import Problem, SlotsWithoutPrimary
-from topologies.health.problems import shape_problems
-from topologies.hosts.node_containers import Containers
-from topologies.progress import Report
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.functions import library_differences
+from topologies.health.diagnosing.problem_types import Problem, SlotsWithoutPrimary
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.converge.actions import act
+from topologies.operations.converge.converge import converge, reach_shape, refuse_strangers
+from topologies.operations.converge.functions import copy_functions
+from topologies.operations.converge.hand_back import hand_back
+from topologies.operations.converge.lost_data import settle_lost_data
+from topologies.operations.converge.wait_until_settled import await_settled
+from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
+from topologies.operations.reshard.move_slots import Watch, resume
 from topologies.repair.evidence import CloserLook, look_closer
 from topologies.repair.misplaced_keys import move_misplaced_keys
 from topologies.repair.plan import RepairPlan, Step, plan_convergence, plan_repair
 from topologies.repair.problem_types import PASSING, MissingPeer, UnreachableNode
-from topologies.reshard.journal import Journal, JournalEntry, timestamp
-from topologies.reshard.move_slots import Watch, resume
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
+from topologies.util.progress import Report
 
 MOST_ROUNDS = 12
 POLL_SECONDS = 0.25

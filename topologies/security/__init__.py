@@ -1,1 +1,1 @@
-"""Certificates, passwords and ACL rules. `topologies.rotation` replaces them on a running stack."""
+"""Certificates, passwords and ACL rules. `topologies.operations.rotation` replaces them on a running stack."""

@@ -21,7 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from topologies.errors import InvalidInput
 from topologies.security.certificate_authority import Authority, has_signed, issue
 from topologies.spec.fields.stack import Spec
-from topologies.user_files import read_pem
+from topologies.util.user_files import read_pem
 
 CA_FILE, CA_KEY = "ca.crt", "ca.key"
 ALL_NODES = "tls"

@@ -12,7 +12,7 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from topologies.errors import InvalidInput
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 
 ROTATION_PREFIX = "rotation-of-"
 Phase = Literal["accept", "use", "done"]

@@ -12,7 +12,7 @@ from topologies.errors import Busy, ToolkitError
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import items
 from topologies.stack.inventory import Access
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 OPERATION, SPREADING = "redis-topologies:operation", "redis-topologies:spreading"
 RENEW_SECONDS = 2.0

@@ -11,7 +11,7 @@ from redis.exceptions import RedisClusterException
 from redis.sentinel import Sentinel
 
 from topologies.errors import CheckFailed, Unreachable
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.cluster_client import MappedCluster
 from topologies.servers.connect import client_options
 from topologies.servers.node_connections import Fleet, endpoint, node_client

@@ -3,11 +3,11 @@
 import math
 from dataclasses import dataclass
 
-from topologies.byte_sizes import MIB, format_bytes
-from topologies.next_steps import Advice, Remedy
+from topologies.remedies import Advice, Remedy
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import info_fields, module_names, pairs, text
 from topologies.stack.inventory import Inventory
+from topologies.util.byte_sizes import MIB, format_bytes
 
 TOLERANCE = 1.05
 """The same data takes a little more or less memory after it was loaded again, and a server that was full has to fit again."""

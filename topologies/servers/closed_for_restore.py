@@ -2,7 +2,7 @@
 
 The fact is a file on the node's data volume, so it survives crashes, restarts and replaced containers: a node reads it when it
 starts (topologies/node/role.sh). A running server shows it in its process title, where every observation of the stack finds it.
-Pure; `converge/closed_nodes.py` closes and opens.
+Pure; `operations/converge/closed_nodes.py` closes and opens.
 """
 
 from collections.abc import Mapping

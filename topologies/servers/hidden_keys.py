@@ -13,7 +13,7 @@ from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import SLOT_COUNT, cluster_nodes, info_fields, slots_in
 from topologies.servers.slot_keys import COUNTED_SLOTS
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 TRIM_SECONDS = 60.0
 HIDDEN = f"""

@@ -17,7 +17,7 @@ import redis
 from redis.exceptions import AskError, MovedError
 
 from topologies.errors import ExitCode, NotOurs, ToolkitError, Unreachable
-from topologies.next_steps import Message, Part, Remedy, advised, by_hand
+from topologies.remedies import Message, Part, Remedy, advised, by_hand
 from topologies.servers.connect import new_connection, open_client
 from topologies.servers.replies import Reply, pairs, text
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts

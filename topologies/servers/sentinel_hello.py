@@ -11,7 +11,7 @@ from functools import partial
 from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import items, sentinel_entry, text
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 NOTICE_SECONDS, POLL_SECONDS = 3.0, 0.02
 """The leader sees a promotion with its next INFO, which it sends once a second."""

@@ -1,4 +1,4 @@
-"""The versions and images that a new stack gets, best first. `hosts/images/engine_choice.py` takes the first that can be had."""
+"""The versions and images that a new stack gets, best first. `docker/images/engine_choice.py` takes the first that can be had."""
 
 import os
 import re

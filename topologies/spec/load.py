@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from topologies.errors import InvalidInput
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.spec.checks import check
 from topologies.spec.error_messages import explain, field_path
 from topologies.spec.field_paths import listed, near
@@ -19,7 +19,7 @@ from topologies.spec.overrides import apply_overrides
 from topologies.spec.problems import SpecFinding, SpecFindings
 from topologies.spec.spellings import SHORTHANDS, standard_spelling
 from topologies.spec.yaml_reader import YamlDocument, read_yaml
-from topologies.user_files import encoding_of
+from topologies.util.user_files import encoding_of
 
 LONGEST_FILE = 1024 * 1024
 ANY_STACK = "spec"

@@ -11,16 +11,16 @@ import time
 from pathlib import Path
 
 from topologies.errors import ToolkitError
-from topologies.health.hosts import majority_warnings, silent_host_names
-from topologies.health.observation import Observation, look
-from topologies.health.problems import shape_problems
-from topologies.health.shards import live_shard_of
-from topologies.primary_spread import uneven_primaries
+from topologies.health.diagnosing.hosts import majority_warnings, silent_host_names
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.shards import live_shard_of
+from topologies.operations.primary_spread import uneven_primaries
+from topologies.operations.switchover import switchover
 from topologies.servers.announcements import OPERATION, SPREADING, announce, is_announced
 from topologies.servers.node_connections import Fleet
 from topologies.spreader.steadiness import Steadiness
 from topologies.stack.inventory import Access, Credentials, Inventory
-from topologies.switchover import switchover
 
 CONFIG = Path("/config")
 CODE, INVENTORY, PASSWORD = "spreader/code.b64", "spreader/inventory.json", "data/admin.password"

@@ -5,8 +5,8 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import product
 from typing import Any
 
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 VARIABLE = "REDIS_TOPOLOGIES_ABSENT_HOSTS"
 FORGOTTEN = "REDIS_TOPOLOGIES_FORGOTTEN_HOSTS"

@@ -12,9 +12,9 @@ from typing import Any
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
-from topologies.next_steps import Remedy, advised
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Remedy, advised
 from topologies.stack import kept
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import GENERATED, PROJECT, SPEC_KEY, StackConfig
 
 SECRET = "[secret]"  # noqa: S105 - stands for the value of an encrypted setting

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from topologies.errors import UsageError
 from topologies.paths import PROJECT_FOLDER
-from topologies.pulumi_cli.backend import PROJECT_FILES
 from topologies.stack.program_project import OUTPUTS_VARIABLE, PULUMI_STACK_VARIABLE, ProgramProject, SavedOutputs, noted_programs
+from topologies.stack.pulumi_cli.backend import PROJECT_FILES
 from topologies.stack.spec_project import FOLDER_VARIABLE, SpecProject, built_in_folder, runs_spec_files
 from topologies.stack.stack_config import configured_stacks
 

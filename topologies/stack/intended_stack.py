@@ -12,7 +12,7 @@ from pathlib import Path
 
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
-from topologies.user_files import read_user_text
+from topologies.util.user_files import read_user_text
 
 SUFFIXES = (".yaml", ".yml")
 TOPOLOGY_FIELD = re.compile(r"""^(?:\{\s*)?["']?topology["']?\s*:""", re.MULTILINE)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from pydantic import BaseModel, ConfigDict, SecretStr, ValidationError, field_validator
 
 from topologies.errors import InvalidInput, Unreachable, UsageError
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.endpoint_entry import EndpointEntry
 

@@ -18,11 +18,11 @@ import yaml
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
-from topologies.next_steps import Advice, Remedy, advised
-from topologies.pulumi_cli.failures import NoStack
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.stack_tags import read_texts, tag_name, write_text
+from topologies.remedies import Advice, Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.stack.pulumi_cli.failures import NoStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.stack_tags import read_texts, tag_name, write_text
 from topologies.stack.stack_config import PROJECT, secrets_provider_settings
 
 CREDENTIALS_TYPE = "pulumi-python:dynamic/redis:Credentials"

@@ -13,9 +13,9 @@ from pathlib import Path
 
 from topologies.errors import Busy
 from topologies.paths import state_folder
-from topologies.progress import Report
-from topologies.pulumi_cli.backend import pulumi_home
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.backend import pulumi_home
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.util.progress import Report
 
 UPDATE = "update"
 """Whatever changes a stack through Pulumi: `up`, `down`, each phase of a rotation."""

@@ -11,7 +11,7 @@ import socket
 from pathlib import Path
 
 from topologies.errors import Unreachable
-from topologies.pulumi_cli.backend import FILE_SCHEME, backend_folder
+from topologies.stack.pulumi_cli.backend import FILE_SCHEME, backend_folder
 
 OWNER_LENGTH = 12
 THROWAWAY_OWNER = "throwaway"

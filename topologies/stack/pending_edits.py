@@ -8,11 +8,11 @@ from functools import cache
 from typing import Any
 
 from topologies.errors import InvalidInput
-from topologies.pulumi_cli.pulumi_stack import UPDATE_SECONDS
 from topologies.stack import deployed_settings
 from topologies.stack.absent_hosts import excluded
 from topologies.stack.deployed_spec import PENDING, VARIABLE, deployed_spec, describe_edits, edited_fields
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.pulumi_stack import UPDATE_SECONDS
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import State, own_resources, prerequisites, resources_in

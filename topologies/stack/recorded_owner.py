@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.kept import read_record
 from topologies.stack.ownership import owner_id
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import PROJECT
 
 LABELLED_TYPES = ("docker:index/container:Container", "docker:index/network:Network")

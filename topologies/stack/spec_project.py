@@ -9,19 +9,19 @@ from pathlib import Path
 from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
-from topologies.next_steps import Blank, Remedy, advised
 from topologies.paths import state_folder
-from topologies.pulumi_cli import passphrase
-from topologies.pulumi_cli.backend import local_backend
-from topologies.pulumi_cli.failures import NoStack
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
+from topologies.remedies import Blank, Remedy, advised
 from topologies.security.rotation_phases import ROTATION_PREFIX, Rotations, config_key, parse
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec
 from topologies.spec.stack_name import STACK_NAME
 from topologies.stack.ownership import write_once
 from topologies.stack.program_state import stacks_in_state
+from topologies.stack.pulumi_cli import passphrase
+from topologies.stack.pulumi_cli.backend import local_backend
+from topologies.stack.pulumi_cli.failures import NoStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.recorded_owner import owner_in_state, owner_of
 from topologies.stack.stack import Changes, Project, Stack
 from topologies.stack.stack_config import GENERATED, OWNER_KEY, PROJECT, SPEC_KEY, SPECS, StackConfig, configured_stacks

@@ -12,12 +12,12 @@ from typing import Any
 from pydantic import ConfigDict, Field
 
 from topologies.errors import Unreachable, UsageError
-from topologies.next_steps import Remedy
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Remedy
 from topologies.security.rotation_phases import Rotations, config_key, parse
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, parse_access
 from topologies.stack.lock import Locks
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import PROJECT
 from topologies.stack.state_resources import SPREADER, resources_in
 

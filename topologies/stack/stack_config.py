@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from topologies.errors import InvalidInput
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.spec.stack_name import STACK_NAME
 
 PROJECT = "redis-topologies"

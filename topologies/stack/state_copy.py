@@ -9,10 +9,10 @@ from datetime import datetime
 from graphlib import TopologicalSorter
 from typing import Any
 
-from topologies.pulumi_cli.state_file import STACK_TYPE, revealed
 from topologies.stack.generation import Generation
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.state_file import STACK_TYPE, revealed
 from topologies.stack.state_resources import (
     Resource,
     State,

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from topologies.drills.faults.targets import Roles
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.steady_state import accepts_writes
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.stack.inventory import Access
 
 

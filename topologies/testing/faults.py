@@ -8,9 +8,6 @@ from functools import partial
 
 from redis.crc import key_slot
 
-from topologies.converge.actions import Action, act
-from topologies.converge.hand_back import hand_back
-from topologies.converge.replication import watched_primary
 from topologies.drills import steady_state
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
@@ -21,17 +18,20 @@ from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.faults.rolling_restart import DockerRestart
 from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.errors import ToolkitError, UsageError
-from topologies.health.endpoint_problems import misrouted_endpoints
-from topologies.health.observation import Observation, look, observe
-from topologies.health.problems import shape_problems
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.endpoint_routes import misrouted_endpoints
+from topologies.health.observing.observation import Observation, look, observe
+from topologies.operations.converge.actions import Action, act
+from topologies.operations.converge.hand_back import hand_back
+from topologies.operations.converge.replication import watched_primary
+from topologies.operations.switchover import switchover
 from topologies.plan.stop_order import stop_order
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.switchover import switchover
 from topologies.testing.failover import failover_problem, why_no_failover
 from topologies.testing.rejoin import reconnections, unanswered_ping
-from topologies.waiting import Wait, wait_until
+from topologies.util.waiting import Wait, wait_until
 
 Key = str | bytes | None
 Targets = Sequence[NodeEntry]

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection
 
-from topologies.converge.actions import Action
-from topologies.health.observation import PLACEHOLDER, Observation
+from topologies.health.observing.observation import PLACEHOLDER, Observation
+from topologies.operations.converge.actions import Action
 from topologies.stack.inventory import Inventory
 
 

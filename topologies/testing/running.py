@@ -8,10 +8,10 @@ from urllib.parse import urlencode
 
 from redis import Redis, RedisCluster
 
-from topologies.converge.converge import converge, reach_shape
-from topologies.health.observation import look
-from topologies.hosts.node_logs import NodeLogs
-from topologies.hosts.stack_engines import StackEngines
+from topologies.docker.containers.node_logs import NodeLogs
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.health.observing.observation import look
+from topologies.operations.converge.converge import converge, reach_shape
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
 from topologies.spec.user_names import APPLICATION_USER

@@ -6,13 +6,13 @@ from os import PathLike
 from pathlib import Path
 from typing import Any, TypeGuard, get_args
 
-from topologies.byte_sizes import MIB
 from topologies.spec.fields.stack import Spec, TopologyName
 from topologies.spec.load import parse_spec, read_text
 from topologies.spec.problems import SpecFindings
 from topologies.spec.spellings import standard_spelling
 from topologies.spec.yaml_reader import read_yaml
 from topologies.throwaway.isolation import LEFT_OUT, THIS_MACHINE
+from topologies.util.byte_sizes import MIB
 
 SpecSource = str | PathLike[str] | None
 """A spec file, or the name of a topology."""

@@ -7,9 +7,9 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Unpack
 
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.network.remote_engine import require_local_engine
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.remote_engine import require_local_engine
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.testing.fields import SandboxFields
 from topologies.testing.specs import SpecSource, is_file, sandbox_spec

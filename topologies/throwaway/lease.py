@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from topologies.hosts.container import ROOT, ContainerDescription, Mount, create_container
+from topologies.docker.containers.container import ROOT, ContainerDescription, Mount, create_container
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import Plan
 

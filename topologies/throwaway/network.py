@@ -8,12 +8,12 @@ from typing import Any
 from docker.errors import APIError
 from docker.types import IPAMConfig, IPAMPool
 
+from topologies.docker.engine.engine_state import read_state
+from topologies.docker.network.free_addresses import ALL_PORTS, automatic_addresses, shadowing_indices, taken_indices
 from topologies.errors import Busy
-from topologies.hosts.engine_state import read_state
-from topologies.hosts.free_addresses import ALL_PORTS, automatic_addresses, shadowing_indices, taken_indices
-from topologies.next_steps import Remedy
 from topologies.plan.addresses import Addressing, addressing
 from topologies.plan.nodes import Plan
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import INDEX_COUNT
 

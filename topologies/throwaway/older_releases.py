@@ -7,10 +7,10 @@ import signal
 from pathlib import Path
 
 from topologies.paths import PROJECT_FOLDER
-from topologies.pulumi_cli.backend import local_backend
+from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.stack.runs import is_dead
 from topologies.throwaway.names import name_prefix
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 STACK_FILES = PROJECT_FOLDER / ".stacks"
 END_SECONDS = 20.0

@@ -1,11 +1,11 @@
 """Brings the started servers of a throwaway stack to the point at which they can take a write and a crash."""
 
-from topologies.converge.converge import converge
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.observation import Observation
+from topologies.health.observing.observation import Observation
+from topologies.operations.converge.converge import converge
 from topologies.servers.node_connections import Command, Fleet, Link, Refused
 from topologies.stack.inventory import Access
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 WRITE_SECONDS = 30.0
 REPLICATION_MS = 1000

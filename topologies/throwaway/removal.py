@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from topologies.hosts import owned_objects
-from topologies.hosts.engine_state import stack_of
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.engine_state import stack_of
 from topologies.stack.runs import is_dead
 from topologies.throwaway.older_releases import remove_pulumi_leftovers
 

@@ -10,24 +10,23 @@ from typing import Any
 
 from docker.errors import APIError
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, create_container
+from topologies.docker.containers.node_description import node_description
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.engine_choice import with_engine
+from topologies.docker.images.provide import provide_image
+from topologies.docker.network.remote_engine import require_local_engine
+from topologies.docker.volumes.copy_to_volume import archive
 from topologies.endpoint.container import IMAGE as ENDPOINT_IMAGE
 from topologies.endpoint.container import endpoint_description
 from topologies.endpoint.files import endpoint_files
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, create_container
-from topologies.hosts.copy_to_volume import archive
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images.engine_choice import with_engine
-from topologies.hosts.images.provide import provide_image
-from topologies.hosts.node_description import node_description
-from topologies.hosts.remote_engine import require_local_engine
 from topologies.plan import outputs
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, shared_files, stack_files
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, make_plan
-from topologies.progress import Report
 from topologies.security.acl_rules import DATA_NODES, user_names
 from topologies.security.password_generations import credentials
 from topologies.servers.tls_handshake import fingerprint
@@ -42,6 +41,7 @@ from topologies.throwaway.lease import create_carrier, hold_lease, lease_files, 
 from topologies.throwaway.names import new_name
 from topologies.throwaway.network import claim_network
 from topologies.throwaway.removal import SANDBOX, remove_abandoned, remove_stack
+from topologies.util.progress import Report
 
 AT_ONCE = 8
 

@@ -8,18 +8,18 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import replace
 
-from topologies.advice.key_load import finish_tracking, start_tracking
-from topologies.advice.key_sampler import KeySampler
-from topologies.advice.node_counters import Reading, read, use_between
-from topologies.advice.samples import NodeUse, ShardKeys, StackSample
-from topologies.advice.slot_load import hottest, keys_in, read_slots
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observation import Observation, observe
-from topologies.health.shards import LiveShard, live_shards
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.shards import LiveShard, live_shards
+from topologies.remedies import Remedy
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
+from topologies.tuning.key_load import finish_tracking, start_tracking
+from topologies.tuning.key_sampler import KeySampler
+from topologies.tuning.node_counters import Reading, read, use_between
+from topologies.tuning.samples import NodeUse, ShardKeys, StackSample
+from topologies.tuning.slot_load import hottest, keys_in, read_slots
 
 
 def collect(access: Access, seconds: float) -> StackSample:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from math import sqrt
 
-from topologies.advice.samples import Buckets
+from topologies.tuning.samples import Buckets
 
 SURE = 1.96
 """Standard deviations within which 95 % of all samples are."""

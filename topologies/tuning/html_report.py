@@ -4,11 +4,11 @@ from pathlib import Path
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from topologies.advice.diagnosis import Diagnosis
-from topologies.advice.key_groups import readable
-from topologies.byte_sizes import format_bytes
 from topologies.errors import UsageError
 from topologies.paths import PACKAGE
+from topologies.tuning.key_groups import readable
+from topologies.tuning.tuning_report import Diagnosis
+from topologies.util.byte_sizes import format_bytes
 
 TEMPLATES = (Path(__file__).with_name("templates"), PACKAGE / "drills" / "report" / "templates")
 """The second folder has the style sheet."""

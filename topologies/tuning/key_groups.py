@@ -5,9 +5,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from topologies.advice.estimates import Estimate, share
-from topologies.advice.samples import KeySample, ShardKeys
-from topologies.byte_sizes import MIB
+from topologies.tuning.estimates import Estimate, share
+from topologies.tuning.samples import KeySample, ShardKeys
+from topologies.util.byte_sizes import MIB
 
 MOST_GROUPS = 30
 _PART = re.compile(r"([:/|.{}]+)")

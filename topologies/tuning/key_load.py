@@ -3,9 +3,9 @@
 import math
 from typing import Any
 
-from topologies.advice.samples import KeyWork
 from topologies.errors import ToolkitError
 from topologies.servers.key_connection import KeyLink
+from topologies.tuning.samples import KeyWork
 
 KEPT = 5
 SPARE_SECONDS = 10

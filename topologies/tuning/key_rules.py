@@ -3,12 +3,12 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
-from topologies.advice.advice import Advice
-from topologies.advice.estimates import DEFAULT_LOG_FACTOR, HIGHEST, accesses
-from topologies.advice.key_groups import KeyGroup, WeightedKey, readable, weighted
-from topologies.advice.key_sampler import GENERAL_ENCODINGS, LARGEST_MEASURED_BYTES
-from topologies.advice.samples import KeySample, ShardKeys, StackSample
-from topologies.byte_sizes import MIB, format_bytes
+from topologies.tuning.estimates import DEFAULT_LOG_FACTOR, HIGHEST, accesses
+from topologies.tuning.key_groups import KeyGroup, WeightedKey, readable, weighted
+from topologies.tuning.key_sampler import GENERAL_ENCODINGS, LARGEST_MEASURED_BYTES
+from topologies.tuning.recommendation import Advice
+from topologies.tuning.samples import KeySample, ShardKeys, StackSample
+from topologies.util.byte_sizes import MIB, format_bytes
 
 LARGE_BYTES = 10 * MIB
 CACHE = re.compile(r"(^|[^a-z])(cache[ds]?|sess|sessions?|te?mp|tokens?|otp|ratelimit|rate-limit)([^a-z]|$)", re.IGNORECASE)

@@ -12,12 +12,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from topologies.advice.node_counters import command_totals
-from topologies.advice.samples import Elements, KeySample, ShardKeys
-from topologies.byte_sizes import parse_bytes
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import info_fields, keys_by_database
+from topologies.tuning.node_counters import command_totals
+from topologies.tuning.samples import Elements, KeySample, ShardKeys
+from topologies.util.byte_sizes import parse_bytes
 
 MOST_OF_ITS_TIME = 0.008
 """Less than the 1 % that is promised: on a busy machine, calls take longer than when they were measured."""

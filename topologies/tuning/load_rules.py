@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Mapping
 
-from topologies.advice.advice import Advice
-from topologies.advice.estimates import percentile
-from topologies.advice.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
-from topologies.advice.samples import CommandUse, NodeUse, SlowCall, StackSample
-from topologies.byte_sizes import MIB, format_bytes, write_bytes
-from topologies.modules import time_series
+from topologies.spec.modules import time_series
+from topologies.tuning.estimates import percentile
+from topologies.tuning.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
+from topologies.tuning.recommendation import Advice
+from topologies.tuning.samples import CommandUse, NodeUse, SlowCall, StackSample
+from topologies.util.byte_sizes import MIB, format_bytes, write_bytes
 
 SLOW_SECONDS = 0.0005
 """A command that usually takes this long works on thousands of elements; a GET takes a few microseconds."""

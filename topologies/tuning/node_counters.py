@@ -8,12 +8,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from topologies.advice.key_groups import readable
-from topologies.advice.samples import Buckets, CommandUse, NodeUse, SlowCall
 from topologies.errors import Undetermined
-from topologies.modules.known import module_versions
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import DataRole, Reply, info_fields, items, pairs, text
+from topologies.spec.modules.known import module_versions
+from topologies.tuning.key_groups import readable
+from topologies.tuning.samples import Buckets, CommandUse, NodeUse, SlowCall
 
 INFO_SECTIONS = ("server", "clients", "memory", "stats", "replication", "persistence", "commandstats", "modules")
 SLOW_CALLS = 64

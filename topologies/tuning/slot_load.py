@@ -5,11 +5,11 @@ Only `admin` may ask for it.
 
 from collections.abc import Mapping
 
-from topologies.advice.key_groups import readable
-from topologies.advice.samples import HotSlot
 from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Link, Refused
 from topologies.servers.replies import items, pairs, text
+from topologies.tuning.key_groups import readable
+from topologies.tuning.samples import HotSlot
 
 MOST_SLOTS = 50
 KEPT = 3

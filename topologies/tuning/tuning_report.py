@@ -4,15 +4,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from topologies.advice import key_rules, load_rules
-from topologies.advice.advice import Advice, NotMeasurable, is_valid_change
-from topologies.advice.estimates import merged, percentile
-from topologies.advice.key_groups import KeyGroup, group_keys
-from topologies.advice.samples import ShardKeys, StackSample
-from topologies.byte_sizes import MIB, format_bytes
 from topologies.plan.memory import client_buffers
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_parameters import parameter_defaults
+from topologies.tuning import key_rules, load_rules
+from topologies.tuning.estimates import merged, percentile
+from topologies.tuning.key_groups import KeyGroup, group_keys
+from topologies.tuning.recommendation import Advice, NotMeasurable, is_valid_change
+from topologies.tuning.samples import ShardKeys, StackSample
+from topologies.util.byte_sizes import MIB, format_bytes
 
 SLOT_STATS = "cluster-slot-stats-enabled"
 LONG_STRING_BYTES, LONG_COLLECTION = 8 * MIB, 8192

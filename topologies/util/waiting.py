@@ -7,9 +7,9 @@ import logging
 from collections.abc import Callable
 from typing import TypeVar
 
-from topologies import real_time as time
 from topologies.errors import CheckFailed
-from topologies.next_steps import Advice, Message, advised, as_message
+from topologies.remedies import Advice, Message, advised, as_message
+from topologies.util import real_time as time
 
 T = TypeVar("T")
 

@@ -12,16 +12,16 @@ from typing import Any
 import docker
 import pytest
 
+from topologies.checks.verify import ACCESS
+from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observation import observe
-from topologies.hosts.docker_client import clients_or_errors
+from topologies.health.observing.observation import observe
 from topologies.servers.application_client import TopologyClient, application_client
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.pulumi import load_access
 from topologies.stack.stack import origin_of
 from topologies.verify.listening_ports import reads_this_machine
-from topologies.verify.run_checks import ACCESS
 from topologies.verify.subject import Subject
 
 ENGINES = pytest.StashKey[dict[str, docker.DockerClient | Unreachable]]()

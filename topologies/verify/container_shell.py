@@ -9,8 +9,8 @@ from typing import Any
 
 from testinfra.backend.docker import DockerBackend
 
-from topologies.hosts.docker_cli import docker_command
-from topologies.hosts.docker_client import SSH, address_of
+from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_client import SSH, address_of
 
 COMMAND_SECONDS = 60
 END_SECONDS = 5

@@ -4,7 +4,7 @@ import socket
 import struct
 from pathlib import Path
 
-from topologies.hosts.docker_client import address_of
+from topologies.docker.engine.docker_client import address_of
 
 LISTENING = "0A"
 

@@ -15,8 +15,8 @@ import redis
 from redis.cluster import ClusterNode, RedisCluster
 from redis.sentinel import Sentinel
 
-from topologies.hosts import owned_objects
-from topologies.hosts.container import TEMPORARY, ContainerDescription, run_command
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import TEMPORARY, ContainerDescription, run_command
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Inventory
 

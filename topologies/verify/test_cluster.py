@@ -5,7 +5,7 @@ from itertools import count
 import pytest
 from redis.crc import key_slot
 
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.application_client import TopologyClient
 from topologies.servers.replies import (
     SLOT_COUNT,

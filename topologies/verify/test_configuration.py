@@ -1,8 +1,8 @@
 """Version and configuration"""
 
-from topologies.health.drift import parameter_drift
-from topologies.health.parameters import connection_parameters
-from topologies.hosts.images.deployed_image import deployed_image_id
+from topologies.docker.images.deployed_image import deployed_image_id
+from topologies.health.observing.drift import parameter_drift
+from topologies.health.observing.parameters import connection_parameters
 from topologies.servers.replies import STANDBY_PREFIX
 from topologies.verify.subject import Subject
 

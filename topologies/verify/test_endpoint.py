@@ -3,8 +3,8 @@
 from typing import Any
 from urllib.parse import urlsplit
 
-from topologies.health.container_drift import endpoint_drift
-from topologies.health.endpoint_problems import node_behind
+from topologies.health.observing.container_drift import endpoint_drift
+from topologies.health.observing.endpoint_routes import node_behind
 from topologies.stack.inventory import Access, Inventory
 from topologies.verify.subject import Subject
 from topologies.verify.test_clients import ask, inside

@@ -5,11 +5,11 @@ from ipaddress import ip_address
 
 import pytest
 
-from topologies.examination import examine_now
-from topologies.health.diagnosis import diagnose
-from topologies.health.problem_types import StackState
-from topologies.hosts.exposure import exposure_warning, forwards_from_neighbours
-from topologies.hosts.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
+from topologies.checks.examination import examine_now
+from topologies.docker.engine.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
+from topologies.docker.network.exposure import exposure_warning, forwards_from_neighbours
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.problem_types import StackState
 from topologies.stack.inventory import Access, Inventory
 from topologies.verify.subject import Subject
 from topologies.verify.waiting import wait_until

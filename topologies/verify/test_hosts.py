@@ -3,9 +3,9 @@
 import docker
 
 from topologies.errors import Unreachable
-from topologies.health.hosts import majority_warnings
-from topologies.health.observation import observe
-from topologies.health.shards import live_shards
+from topologies.health.diagnosing.hosts import majority_warnings
+from topologies.health.observing.observation import observe
+from topologies.health.observing.shards import live_shards
 from topologies.stack.inventory import Access, Inventory
 from topologies.verify.subject import Subject
 

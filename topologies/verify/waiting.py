@@ -2,6 +2,6 @@
 
 from functools import partial
 
-from topologies import waiting
+from topologies.util import waiting
 
 wait_until = partial(waiting.wait_until, error=AssertionError)

@@ -14,7 +14,7 @@ from tests.live.ledger import Load, fill, lost
 from tests.live.rest import RestServer, rest_server
 from tests.waiting import wait_until
 from topologies.backup.docker_objects import archive_volume, repository_volume
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import text

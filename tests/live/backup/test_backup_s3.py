@@ -14,7 +14,7 @@ from tests.live.harness import Stack, throw_away_stack
 from tests.live.ledger import fill, lost
 from tests.live.rest import listens, unused_place
 from tests.waiting import wait_until
-from topologies.hosts.images.image_build import find_micromamba
+from topologies.docker.images.image_build import find_micromamba
 from topologies.paths import cache_folder
 
 pytestmark = [pytest.mark.full, pytest.mark.release]

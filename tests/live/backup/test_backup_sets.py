@@ -11,9 +11,9 @@ from tests.live.harness import Stack, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.waiting import wait_until
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
-from topologies.byte_sizes import MIB, write_bytes
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
+from topologies.util.byte_sizes import MIB, write_bytes
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 

@@ -19,8 +19,8 @@ from tests.live.rest import rest_server, unused_place
 from tests.waiting import wait_until
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_volume
 from topologies.errors import ExitCode
-from topologies.next_steps import Remedy
 from topologies.plan.nodes import CLIENT_IMAGE
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 from topologies.stack.inventory import Access
 

@@ -9,7 +9,7 @@ from tests.live.backup.test_archive_agent import in_repository
 from tests.live.contents import contents, fill_all_types
 from tests.live.following import follow
 from tests.live.harness import Stack, fresh_name, throw_away_stack
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.full]

@@ -8,9 +8,9 @@ import pytest
 from tests.live.following import follow
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
-from topologies.health.shards import live_shards
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.health.observing.shards import live_shards
+from topologies.remedies import Remedy
 
 pytestmark = pytest.mark.live
 

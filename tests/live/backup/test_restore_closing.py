@@ -12,8 +12,8 @@ from tests.live.backup.test_archive_agent import moment_of, servers_second, wait
 from tests.live.following import follow
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
-from topologies.health.observation import observe
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import FILE
 from topologies.servers.node_connections import Fleet
 

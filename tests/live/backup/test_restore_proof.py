@@ -15,12 +15,12 @@ from topologies.backup.job.protocol import Create, Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_files import OPEN, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
-from topologies.health.observation import observe
-from topologies.hosts.node_containers import Containers
+from topologies.docker.containers.node_containers import Containers
+from topologies.health.observing.observation import observe
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.node_connections import Fleet
 from topologies.throwaway.stack import throwaway_stack
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 

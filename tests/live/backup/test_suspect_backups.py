@@ -9,7 +9,7 @@ from tests.live.following import follow
 from tests.live.harness import deployed_stack, engine
 from tests.live.ledger import fill, lost
 from topologies.backup.docker_objects import agent_container
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.rotation]

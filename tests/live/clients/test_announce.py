@@ -14,8 +14,8 @@ from tests.live.ledger import Load, fill, lost
 from tests.live.migrating import migrate
 from tests.live.plain_source import plain_source
 from tests.smoke.checks import HANG_SECONDS
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, run_command
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, run_command
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 

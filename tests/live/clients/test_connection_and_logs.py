@@ -5,7 +5,7 @@ import redis
 from tests.live.following import follow
 from tests.live.harness import throw_away_stack
 from topologies.errors import ExitCode
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 SPEC = {"topology": "Replication", "replicas": 1, "tls": "yes", "memory": {"maxmemory": "64Mi"}}
 

@@ -14,8 +14,8 @@ import pytest
 from tests.live.harness import ROOT, Stack
 from tests.waiting import wait_until
 from topologies.errors import ToolkitError
-from topologies.health.diagnosis import verdict
-from topologies.health.observation import observe
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.observing.observation import observe
 from topologies.servers.application_client import primary_name
 
 pytestmark = pytest.mark.live

@@ -8,8 +8,8 @@ import pytest
 
 from tests.live.harness import engine
 from tests.live.sandboxes import running_stack
-from topologies.converge.converge import converge
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.converge import converge
 from topologies.servers.node_connections import Link
 
 pytestmark = pytest.mark.rotation

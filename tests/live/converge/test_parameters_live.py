@@ -10,7 +10,7 @@ from docker.types import Ulimit
 from tests.live.faults import kill_servers
 from tests.live.harness import Stack, deployed_stack, engine, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Link, node_client
 from topologies.stack.inventory import Access

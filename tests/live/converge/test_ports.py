@@ -7,10 +7,10 @@ import pytest
 
 from tests.live.harness import throw_away_stack
 from tests.live.ledger import fill, lost
+from topologies.docker.containers.node_containers import SHORT_RUN_SECONDS
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.process import signal_server
 from topologies.errors import ExitCode
-from topologies.hosts.node_containers import SHORT_RUN_SECONDS
 
 pytestmark = pytest.mark.full
 

@@ -18,8 +18,8 @@ from tests.live.harness import Stack, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.live.shapes import dynamic_providers, start_up
 from tests.waiting import wait_until
-from topologies.converge.leaving_nodes import with_extra_nodes
-from topologies.health.observation import look
+from topologies.health.observing.observation import look
+from topologies.operations.converge.leaving_nodes import with_extra_nodes
 from topologies.plan.addresses import Addressing
 from topologies.plan.nodes import TEMPORARY_REPLICA
 from topologies.servers.node_connections import Fleet

@@ -28,11 +28,11 @@ from tests.live.shapes import (
     told_by_up,
 )
 from tests.waiting import wait_until
-from topologies.converge import scaling
-from topologies.converge.leaving_nodes import Change
 from topologies.errors import Unreachable
-from topologies.reshard.journal import Journal
-from topologies.reshard.lease import KEY
+from topologies.operations.converge import scaling
+from topologies.operations.converge.leaving_nodes import Change
+from topologies.operations.reshard.journal import Journal
+from topologies.operations.reshard.lease import KEY
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import text

@@ -12,7 +12,7 @@ from tests.live.data.every_write import read_contents
 from tests.live.harness import ROOT, build_image, engine, fresh_name
 from tests.live.plain_source import PlainSource
 from topologies.data.scratch_server import ScratchConnection
-from topologies.hosts import owned_objects
+from topologies.docker.containers import owned_objects
 from topologies.migration.relay import TO_STACK, remove_relays, start_relays
 from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_flows import Flows

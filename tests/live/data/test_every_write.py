@@ -36,8 +36,8 @@ from topologies.data.snapshot_digest import digest_snapshot
 from topologies.migration.source_server import Login
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import source_as_target, stack_as_source, stack_as_target
-from topologies.reshard.move_slots import carry_out
-from topologies.reshard.proposal import propose
+from topologies.operations.reshard.move_slots import carry_out
+from topologies.operations.reshard.proposal import propose
 from topologies.spec.engine_versions import TESTED
 
 pytestmark = pytest.mark.live

@@ -30,8 +30,8 @@ from topologies.migration.mirror import open_mirror
 from topologies.migration.obstacles import require_no_obstacle
 from topologies.migration.relay import MIRROR, remove_relays
 from topologies.migration.target import stack_as_source, stack_as_target
-from topologies.reshard.move_slots import carry_out
-from topologies.reshard.proposal import propose
+from topologies.operations.reshard.move_slots import carry_out
+from topologies.operations.reshard.proposal import propose
 
 pytestmark = pytest.mark.live
 

@@ -8,8 +8,8 @@ from tests.live.plain_source import plain_source
 from topologies.data.copy import stream
 from topologies.data.copy.copy_snapshots import copy_into_stack
 from topologies.data.scratch_content import snapshot_file
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.hosts.docker_client import docker_client
 from topologies.migration.obstacles import require_no_obstacle
 from topologies.migration.relay import relay_engine
 from topologies.migration.target import stack_as_target

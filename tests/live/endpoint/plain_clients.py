@@ -10,8 +10,8 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from tests.waiting import wait_until
-from topologies.converge.hand_back import sole_primary
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.hand_back import sole_primary
 
 SECONDS = 60
 

@@ -6,9 +6,9 @@ import pytest
 
 from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_of, primary_of, undisturbed_subscriber
 from tests.live.harness import deployed_stack, module_stack, run
-from topologies import switchover
+from topologies.operations import switchover
 from topologies.servers.node_connections import Fleet
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 pytestmark = pytest.mark.full
 

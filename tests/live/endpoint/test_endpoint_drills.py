@@ -7,15 +7,15 @@ from tests.drills.drilling import FAST, answers, journal_of, run_drill
 from tests.live.endpoint.plain_clients import SECONDS
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
+from topologies.docker.volumes.copy_to_volume import copy_to_volume
 from topologies.drills.definition import CATALOGUE, Drill
 from topologies.drills.judge.verdict import Verdict
 from topologies.drills.load.load_plan import Load
 from topologies.drills.run_drills import run_drill as run_definition
 from topologies.drills.runner import DrillRequest
 from topologies.endpoint.container import IMAGE
-from topologies.health.endpoint_problems import misrouted_endpoints
-from topologies.health.observation import observe
-from topologies.hosts.copy_to_volume import copy_to_volume
+from topologies.health.observing.endpoint_routes import misrouted_endpoints
+from topologies.health.observing.observation import observe
 
 pytestmark = pytest.mark.full
 

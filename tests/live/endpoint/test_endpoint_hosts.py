@@ -5,7 +5,7 @@ import pytest
 from tests.drills.drilling import answers, journal_of, run_drill
 from tests.live.docker_hosts import HOSTS, SPEC, stack_on
 from tests.live.endpoint.plain_clients import primary_of
-from topologies.health.endpoint_problems import node_behind
+from topologies.health.observing.endpoint_routes import node_behind
 
 pytestmark = [pytest.mark.full, pytest.mark.timed]
 

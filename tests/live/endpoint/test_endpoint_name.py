@@ -15,8 +15,8 @@ from tests.live.docker_hosts import ADDRESSES, HOSTS, SPEC, stack_on
 from tests.live.harness import ROOT, engine
 from tests.live.ledger import wait_until_durable
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
 from topologies.endpoint.container import IMAGE
-from topologies.hosts import owned_objects
 from topologies.plan.nodes import CLIENT_IMAGE
 
 pytestmark = pytest.mark.full

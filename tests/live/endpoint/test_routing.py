@@ -7,10 +7,10 @@ import pytest
 
 from tests.live.harness import engine
 from topologies import endpoint
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, run_container
 from topologies.endpoint.container import IMAGE
 from topologies.endpoint.files import lua_literal
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, run_container
 
 MAX_LAG = 5
 ANSWERING = {"is_declared": True, "is_known": True, "is_answering": True, "asked": 2, "changed": 1}

@@ -9,8 +9,8 @@ from tests.live.endpoint.plain_clients import SECONDS, Writers, client_of, node_
 from tests.live.harness import deployed_stack, module_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import node_client
-from topologies.switchover import switchover
 
 DOWN_AFTER = 2
 SPEC = {"topology": "sentinel", "endpoint": {}, "sentinel": {"down_after_seconds": DOWN_AFTER, "failover_timeout_seconds": 4}}

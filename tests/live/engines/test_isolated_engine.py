@@ -6,9 +6,9 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 import pytest
 
 from tests.live.other_engine import company_engine
+from topologies.docker.images.node_images import obtain
+from topologies.docker.images.provide import provide_image
 from topologies.errors import Unreachable
-from topologies.hosts.images.node_images import obtain
-from topologies.hosts.images.provide import provide_image
 
 pytestmark = pytest.mark.full
 OPTIONS = ("--userns-remap=nobody:nogroup", "--log-driver=none")

@@ -5,7 +5,7 @@ import redis
 
 from tests.live.harness import deployed_stack
 from tests.live.real_modules import modules_image
-from topologies.health.drift import describe_drift
+from topologies.health.gather import describe_drift
 from topologies.servers.application_client import application_client
 from topologies.testing import sandbox
 

@@ -10,7 +10,7 @@ from tests.live.conftest import BASE
 from tests.live.faults import hang
 from tests.live.harness import Stack, deployed_stack, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.stack.inventory import Access
 
 pytestmark = pytest.mark.live

@@ -16,7 +16,7 @@ from tests.live.harness import build_image, throw_away_stack
 from tests.live.ledger import fill, lost, wait_until_durable
 from tests.live.programs import IMAGE, Program, own_backend, removed_at_the_end
 from topologies import PROGRAM
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.stack.inventory import parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full]

@@ -17,7 +17,7 @@ from tests.live.outages import SETTLE_SECONDS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Refused
 
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}

@@ -8,8 +8,8 @@ import pytest
 from tests.live.faults import roles, switch
 from tests.live.harness import Stack, deployed_stack, module_stack
 from tests.waiting import wait_until
-from topologies.health.diagnosis import verdict
-from topologies.health.observation import observe
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.observing.observation import observe
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 

@@ -10,11 +10,11 @@ from tests.live.following import follow
 from tests.live.harness import deployed_stack
 from tests.live.ledger import fill, lost
 from tests.waiting import wait_until
-from topologies.examination import examine_now
-from topologies.health.diagnosis import diagnose
-from topologies.next_steps import Remedy
+from topologies.checks.examination import examine_now
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import node_client
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 pytestmark = pytest.mark.live
 

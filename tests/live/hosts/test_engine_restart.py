@@ -15,8 +15,8 @@ from tests.conftest import FIGURE
 from tests.live.harness import PREFIX, ROOT, Stack, engine, throw_away_stack
 from tests.live.ledger import fill, lost, wait_until_durable
 from tests.waiting import wait_until
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
 
 PID_FILE = Path("/var/run/docker.pid")

@@ -14,11 +14,11 @@ from tests.live.ledger import Load, fill, lost, wait_until_durable
 from tests.live.shown_output import examples_in, missing_lines
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
-from topologies.health.guarantees import host_loss_problems
-from topologies.health.observation import observe
+from topologies.health.diagnosing.guarantees import host_loss_problems
+from topologies.health.observing.observation import observe
+from topologies.operations.switchover import switchover
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.announcements import announced_operation
-from topologies.switchover import switchover
 
 pytestmark = pytest.mark.full
 STEADY_SECONDS, HANG_SECONDS = 5, 150

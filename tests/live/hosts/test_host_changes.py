@@ -10,8 +10,8 @@ from tests.live.following import follow
 from tests.live.harness import Stack
 from tests.live.ledger import Load, fill, lost
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 
 RETURN_SECONDS = 10

@@ -10,8 +10,8 @@ import pytest
 from tests.live.docker_hosts import FOUR_HOSTS, SPEC_WITH_ZONES, Machines, stack_on, three_hosts
 from tests.live.harness import Result, Stack, run
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
-from topologies.health.shards import live_shards
+from topologies.health.observing.observation import observe
+from topologies.health.observing.shards import live_shards
 from topologies.servers.node_connections import Fleet
 
 DRILL_SECONDS = 400

@@ -15,8 +15,8 @@ from tests.live.ledger import Load, fill, lost
 from tests.waiting import wait_until
 from topologies.drills.faults.process import FIND_SERVER
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Access, NodeEntry
 
 BACK_SECONDS = 90

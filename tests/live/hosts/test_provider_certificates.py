@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.live.harness import engine, fresh_name
-from topologies.pulumi_cli.backend import local_backend
-from topologies.pulumi_cli.install import PLUGIN, plugin_version
-from topologies.pulumi_cli.workspace import Workspace, events_in
+from topologies.stack.pulumi_cli.backend import local_backend
+from topologies.stack.pulumi_cli.install import PLUGIN, plugin_version
+from topologies.stack.pulumi_cli.workspace import Workspace, events_in
 
 PROGRAM = """
 import os, pulumi, pulumi_docker as docker

@@ -22,9 +22,9 @@ PROGRAM = f"""
 import hashlib, os, subprocess, sys, time
 from concurrent.futures import ThreadPoolExecutor
 from topologies.errors import Unreachable
-from topologies.hosts.docker_cli import docker_command
-from topologies.hosts.docker_client import docker_client
-from topologies.ssh.shared_relays import with_shared_relays
+from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_client import docker_client
+from topologies.util.ssh.shared_relays import with_shared_relays
 from topologies.verify.container_shell import ContainerShell
 
 ENGINE = "{ENGINE}"
@@ -241,7 +241,7 @@ def test_nothing_is_left_after_kill_9_in_the_middle_of_a_stream(servers, command
     seconds = 1000 + len(victims)
     command.begin(f"shell('sleep {seconds}')")
     wait_for_process(servers, f"sleep {seconds}")
-    (relay,) = (pid for pid, line in servers.processes().items() if "topologies.ssh.relay" in line)
+    (relay,) = (pid for pid, line in servers.processes().items() if "topologies.util.ssh.relay" in line)
     for pid in {"command": [command.process.pid], "relay": [relay], "both": [command.process.pid, relay]}[victims]:
         os.kill(pid, signal.SIGKILL)
     if victims == "relay":

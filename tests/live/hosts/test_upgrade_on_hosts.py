@@ -6,9 +6,9 @@ from tests.live.docker_hosts import HOSTS, SPEC, stack_on
 from tests.live.ledger import Load, lost
 from tests.live.releases import check_out, up_with
 from tests.waiting import wait_until
-from topologies.health.guarantees import host_loss_problems
-from topologies.health.observation import observe
-from topologies.switchover import switchover
+from topologies.health.diagnosing.guarantees import host_loss_problems
+from topologies.health.observing.observation import observe
+from topologies.operations.switchover import switchover
 
 pytestmark = [pytest.mark.full, pytest.mark.may_skip]
 HANG_SECONDS = 150

@@ -10,7 +10,7 @@ from tests.live.plain_source import plain_source
 from tests.live.sandboxes import running_stack
 from topologies.errors import ExitCode
 from topologies.migration.record import read_record
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 
 pytestmark = pytest.mark.full

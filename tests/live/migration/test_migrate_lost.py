@@ -13,11 +13,11 @@ from tests.live.harness import Stack, throw_away_stack
 from tests.live.migrating import PASSWORD, migrate
 from tests.live.plain_source import PlainSource, plain_source
 from tests.live.sandboxes import running_stack
-from topologies.converge.closed_nodes import close_next_starts, mark_running_nodes
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ExitCode
-from topologies.hosts.node_containers import Containers
 from topologies.migration.record import read_record
 from topologies.migration.relay import TO_STACK, relay_containers
+from topologies.operations.converge.closed_nodes import close_next_starts, mark_running_nodes
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.full]

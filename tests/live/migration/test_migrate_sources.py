@@ -13,9 +13,9 @@ from tests.live.bare_cluster import PASSWORD, bare_cluster
 from tests.live.harness import build_image
 from tests.live.plain_source import plain_source
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, NotOurs, ToolkitError
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
 from topologies.migration.obstacles import foresee_detours, require_no_obstacle
 from topologies.migration.relay import TO_STACK, remove_relays, start_relays
 from topologies.migration.source import Source, SourceAddress, find_source

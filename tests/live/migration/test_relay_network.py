@@ -7,8 +7,8 @@ import pytest
 
 from tests.live.harness import engine, fresh_name
 from tests.live.migration.test_migrate_sources import IMAGE, await_source
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, Port, temporary_container
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Port, temporary_container
 from topologies.migration.relay import TO_STACK, relay_containers, remove_relays, start_relays
 from topologies.migration.relay_routes import COMPOSE_LABEL
 from topologies.migration.source_server import Login

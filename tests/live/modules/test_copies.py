@@ -15,7 +15,6 @@ from tests.live.plain_source import plain_source
 from tests.live.real_modules import MODULES, modules_image, redis_stack
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.converge.closed_nodes import open_nodes
 from topologies.data.copy.copy_snapshots import copy_into_stack
 from topologies.data.copy.merge import Merge
 from topologies.data.copy.module_state import read_search
@@ -25,18 +24,19 @@ from topologies.data.scratch_content import snapshot_file
 from topologies.data.scratch_server import scratch_server
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ExitCode
-from topologies.health.drift import describe_drift
-from topologies.hosts.node_containers import Containers
+from topologies.health.gather import describe_drift
 from topologies.migration.relay import forget_everything
 from topologies.migration.source_writes import source_writes
 from topologies.migration.target import stack_as_target
-from topologies.modules.known import load_arguments
+from topologies.operations.converge.closed_nodes import open_nodes
+from topologies.operations.reshard.move_slots import carry_out
+from topologies.operations.reshard.proposal import propose
 from topologies.repair.evidence import _count_keys
-from topologies.reshard.move_slots import carry_out
-from topologies.reshard.proposal import propose
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import node_client
+from topologies.spec.modules.known import load_arguments
 
 TEXT = {"protocol": 2, "decode_responses": True}
 READER = "~* +@all -@write -@dangerous"

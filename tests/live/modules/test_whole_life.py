@@ -18,9 +18,9 @@ from tests.live.real_modules import modules_image, redis_stack
 from tests.live.releases import check_out, up_with
 from tests.smoke.checks import HANG_SECONDS, assert_verified
 from tests.waiting import wait_until
+from topologies.docker.volumes.kept_files import list_kept_files
 from topologies.errors import ExitCode
-from topologies.hosts.kept_files import list_kept_files
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import node_client
 

@@ -19,7 +19,7 @@ from tests.live.receivers import WebServer, bridge_address, serving
 from tests.waiting import wait_until
 from topologies.errors import ExitCode, ToolkitError
 from topologies.monitoring import image
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Link, endpoint
 
 pytestmark = pytest.mark.full

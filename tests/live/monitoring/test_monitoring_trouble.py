@@ -12,8 +12,8 @@ import pytest
 from tests.live.harness import Stack, build_image, engine, throw_away_stack
 from tests.live.monitored import SMALL, firing, query
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
 from topologies.drills.twin import create_disks
-from topologies.hosts import owned_objects
 from topologies.monitoring import image
 from topologies.monitoring.shared_container import ask, watched_stacks
 

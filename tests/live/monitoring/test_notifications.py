@@ -18,7 +18,7 @@ from tests.waiting import wait_until
 from topologies.errors import ExitCode, Unreachable
 from topologies.monitoring import image
 from topologies.monitoring.shared_container import ask
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.security.certificate_authority import issue, new_authority
 from topologies.servers.node_connections import Link
 

@@ -13,10 +13,10 @@ from tests.live.crashes import Crashes
 from tests.live.faults import kill_servers, server_process
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.converge.converge import converge
 from topologies.errors import Unreachable
+from topologies.operations.converge.converge import converge
+from topologies.operations.switchover import switchover
 from topologies.spec.failure_policy import EVERYSEC
-from topologies.switchover import switchover
 from topologies.testing import sandbox
 
 pytestmark = pytest.mark.timed  # without CPU time, a node rightly leaves it to the ordinary failover

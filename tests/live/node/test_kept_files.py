@@ -15,10 +15,10 @@ from tests.live.ledger import Load, wait_until_durable
 from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.examination import examine_now
-from topologies.health.observation import observe
-from topologies.hosts.kept_files import list_kept_files
-from topologies.next_steps import Remedy
+from topologies.checks.examination import examine_now
+from topologies.docker.volumes.kept_files import list_kept_files
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 
 REDIS, VALKEY = {}, {"name": "valkey", "version": "9.1"}
 AOF, RDB = {"policy": "aof"}, {"policy": "rdb"}

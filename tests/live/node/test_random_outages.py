@@ -11,7 +11,7 @@ from tests.live.outages import SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.data.data_files import find_data_files
-from topologies.switchover import switchover
+from topologies.operations.switchover import switchover
 
 pytestmark = pytest.mark.full
 

@@ -10,9 +10,9 @@ from tests.live.ledger import wait_until_durable
 from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.converge.converge import converge
 from topologies.errors import CheckFailed
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.converge import converge
 
 SLOW_LOADING = "key-load-delay 10000\nloading-process-events-interval-bytes 1024"
 

@@ -16,9 +16,9 @@ from tests.live.harness import engine as docker
 from tests.live.releases import check_out
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
+from topologies.docker.volumes.copy_to_volume import archive
+from topologies.docker.volumes.volume_files import read_from
 from topologies.errors import Unreachable
-from topologies.hosts.copy_to_volume import archive
-from topologies.hosts.volume_files import read_from
 from topologies.plan.config_files import CONFIG, shared_files
 from topologies.servers.node_connections import Fleet
 from topologies.throwaway import stack as throwaway

@@ -12,8 +12,8 @@ from tests.docker_config import configure
 from tests.live.harness import build_image, engine, fresh_name
 from tests.live.new_user import follow_tutorial, give_to_user, new_user, wheel_of
 from tests.live.other_engine import company_engine
-from topologies.hosts.docker_client import address_of
-from topologies.hosts.images.image_recipes import ENDPOINT_IMAGE
+from topologies.docker.engine.docker_client import address_of
+from topologies.docker.images.image_recipes import ENDPOINT_IMAGE
 from topologies.plan.nodes import CLIENT_IMAGE
 
 COMMAND = "redis-topologies"

@@ -21,7 +21,7 @@ from tests.live.ssh_servers import SSH_HOSTS
 from tests.unit.security.company import issued, write
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
-from topologies.pulumi_cli.history import KEPT_UPDATES
+from topologies.stack.pulumi_cli.history import KEPT_UPDATES
 
 COMMAND = "redis-topologies"
 SMALL = {"topology": "standalone", "tls": "required", "engine": {"version": "8.0"}, "memory": {"maxmemory": "64mb"}}

@@ -13,9 +13,9 @@ from tests.live.lifecycle import UP_SECONDS, Lifecycle
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Link, Refused
-from topologies.switchover import switchover
 
 
 @pytest.mark.full

@@ -5,7 +5,7 @@ import secrets
 import pytest
 
 from tests.live.harness import build_image, engine
-from topologies.hosts.engine_state import EngineState, FoundVolume
+from topologies.docker.engine.engine_state import EngineState, FoundVolume
 from topologies.plan.addresses import addressing_of
 from topologies.plan.nodes import make_plan
 from topologies.provision.preflight.stored_data import problems

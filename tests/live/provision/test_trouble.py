@@ -17,8 +17,8 @@ from tests.live.harness import PREFIX, ROOT, Stack, engine, run, throw_away_stac
 from tests.live.ledger import fill, lost
 from tests.waiting import wait_until
 from topologies.plan.addresses import FIRST_DATA_OCTET, addressing, preferred_index
-from topologies.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
 from topologies.stack.inventory import Access
+from topologies.stack.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
 
 SPEC = {"topology": "replication", "replicas": 1}
 UNREACHABLE, INVALID, BROKEN, USAGE = 69, 65, 30, 64

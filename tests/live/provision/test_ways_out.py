@@ -15,7 +15,7 @@ from tests.live.following import follow
 from tests.live.harness import ROOT, deployed_stack, engine, run
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.errors import ExitCode
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ENGINES = [

@@ -9,14 +9,14 @@ import pytest
 from redis.crc import key_slot
 
 from tests.live.bare_cluster import bare_cluster
-from topologies.health.observation import observe
-from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.health.observing.observation import observe
+from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.operations.reshard.migrate import migrate_command
+from topologies.operations.reshard.move_slots import carry_out
+from topologies.operations.reshard.proposal import propose
+from topologies.operations.reshard.throttle import Limits
 from topologies.repair.misplaced_keys import MisplacedKeysResult, move_misplaced_keys
 from topologies.repair.problem_types import MisplacedKeys
-from topologies.reshard.migrate import migrate_command
-from topologies.reshard.move_slots import carry_out
-from topologies.reshard.proposal import propose
-from topologies.reshard.throttle import Limits
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.slot_keys import SEARCHED_KEYS, count_keys, list_keys
 from topologies.stack.inventory import Access
@@ -82,7 +82,7 @@ def test_slots_move_with_the_keys_of_every_database(access: Access, method: Any)
 
 
 def test_valkey_gives_its_keys_away_in_steps(access, monkeypatch):
-    monkeypatch.setattr("topologies.reshard.atomic_migration.VALKEY_BATCH_KEYS", 100)
+    monkeypatch.setattr("topologies.operations.reshard.atomic_migration.VALKEY_BATCH_KEYS", 100)
     proposal, moved = propose(access, measure="keys"), [0]
     result = carry_out(access, proposal, report=lambda _: None, watch=lambda progress: moved.append(progress.keys))
     assert proposal.method == "valkey"
@@ -93,7 +93,7 @@ def test_valkey_gives_its_keys_away_in_steps(access, monkeypatch):
 
 
 def test_a_slot_that_is_too_large_for_one_step_moves_key_by_key(access, monkeypatch):
-    monkeypatch.setattr("topologies.reshard.method.VALKEY_SLOT_KEYS", 0)
+    monkeypatch.setattr("topologies.operations.reshard.method.VALKEY_SLOT_KEYS", 0)
     slot = key_slot(b"0:0")
     other = ONE if observed(access).owners[slot] == TWO else TWO
     proposal = propose(access, placement={slot: other})

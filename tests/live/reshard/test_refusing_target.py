@@ -12,13 +12,13 @@ from tests.live.movers import assert_whole, look, stored
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode, ToolkitError, Unreachable
-from topologies.health.observation import observe
-from topologies.health.problems import shape_problems
-from topologies.reshard import key_mover
-from topologies.reshard.move_slots import carry_out, resume
-from topologies.reshard.proposal import propose
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import observe
+from topologies.operations.reshard import key_mover
+from topologies.operations.reshard.move_slots import carry_out, resume
+from topologies.operations.reshard.proposal import propose
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Fleet
-from topologies.switchover import switchover
 
 pytestmark = pytest.mark.live
 

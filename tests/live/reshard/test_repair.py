@@ -17,9 +17,9 @@ from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.health.observation import observe
-from topologies.health.slots import ClusterSlots
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.health.observing.slots import ClusterSlots
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import cluster_nodes, text
 from topologies.stack.inventory import Access

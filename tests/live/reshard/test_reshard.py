@@ -16,13 +16,13 @@ from tests.live.movers import SLOW, assert_whole, await_begun, kill_in_the_middl
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.next_steps import Remedy
-from topologies.reshard.journal import Journal, JournalEntry, timestamp
-from topologies.reshard.lease import KEY
-from topologies.reshard.move_slots import carry_out, resume
-from topologies.reshard.proposal import Proposal, propose
-from topologies.reshard.slot_contents import memory_headroom
-from topologies.reshard.throttle import Limits
+from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
+from topologies.operations.reshard.lease import KEY
+from topologies.operations.reshard.move_slots import carry_out, resume
+from topologies.operations.reshard.proposal import Proposal, propose
+from topologies.operations.reshard.slot_contents import memory_headroom
+from topologies.operations.reshard.throttle import Limits
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Access

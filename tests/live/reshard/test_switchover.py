@@ -4,10 +4,10 @@ import pytest
 
 from tests.live.ledger import Load, lost
 from tests.smoke.checks import HANG_SECONDS
-from topologies.reshard.move_slots import carry_out
-from topologies.reshard.proposal import propose
+from topologies.operations.reshard.move_slots import carry_out
+from topologies.operations.reshard.proposal import propose
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Fleet
-from topologies.switchover import switchover
 
 
 @pytest.mark.release

@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Any
 
 from tests.live.harness import ROOT, Stack, engine
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.containers import HELPER_IMAGE, PURPOSE
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
 
 EXAMPLES = ROOT / "examples"

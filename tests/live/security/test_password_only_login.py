@@ -10,10 +10,10 @@ from tests.live.harness import throw_away_stack
 from tests.live.sandboxes import running_stack
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
-from topologies.converge.closed_nodes import close_nodes, open_nodes
-from topologies.converge.logins import restore_logins_and_addresses
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError
-from topologies.hosts.node_containers import Containers
+from topologies.operations.converge.closed_nodes import close_nodes, open_nodes
+from topologies.operations.converge.logins import restore_logins_and_addresses
 from topologies.servers.declared_users import restore_users
 from topologies.servers.node_connections import Fleet, Link, endpoint, node_client
 

@@ -15,8 +15,8 @@ from tests.live.following import follow
 from tests.live.harness import ROOT, deployed_stack, fresh_name, module_stack, run
 from tests.live.ledger import fill, lost
 from topologies.errors import ExitCode
-from topologies.next_steps import Remedy
 from topologies.plan.addresses import preferred_index
+from topologies.remedies import Remedy
 from topologies.spec.load import load_spec
 from topologies.spec.ports_and_subnets import default_subnet
 

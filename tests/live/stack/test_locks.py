@@ -10,9 +10,9 @@ import pytest
 from tests.drills.drilling import journal_of, run_drill
 from tests.live.harness import Stack, run, throw_away_stack
 from topologies.errors import ExitCode
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack.lock import DRILL, MIGRATION, REPAIR, RESHARD, RESTORE, SWITCHOVER, UPDATE, Locks
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
 

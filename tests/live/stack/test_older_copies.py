@@ -13,7 +13,7 @@ from tests.live.following import follow
 from tests.live.harness import deployed_stack, engine, run, throw_away_stack
 from tests.live.programs import Program, own_backend, removed_at_the_end
 from topologies.errors import ExitCode
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 OLDER = "Pulumi's state is older than stack"
 SPEC = {"topology": "standalone", "users": {"reports": "~* +get +@connection"}}

@@ -9,8 +9,8 @@ import pytest
 from tests.live.backup.test_backup_s3 import LOGIN, bucket  # noqa: F401 - a fixture
 from tests.live.harness import LABEL, Stack, engine, throw_away_stack
 from tests.live.ledger import fill, lost
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.recorded_owner import OwnerRecord
 
 pytestmark = [pytest.mark.live, pytest.mark.full]

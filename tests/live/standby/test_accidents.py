@@ -24,10 +24,10 @@ from tests.live.two_sites import (
     sites_on_one_engine,
 )
 from tests.waiting import wait_until
-from topologies.converge.hand_back import sole_primary
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.hand_back import sole_primary
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import node_client
 
 SHAPES = {

@@ -14,7 +14,7 @@ from tests.live.receivers import WebServer, serving
 from tests.live.two_sites import COMMON, HANG_SECONDS, ask, assert_follows, declared_sites, is_paused, load_images, promote
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
-from topologies.promotion import FENCE_SECONDS
+from topologies.operations.promotion import FENCE_SECONDS
 from topologies.spec.engine_candidates import BUILD_IMAGES
 
 pytestmark = [pytest.mark.full, pytest.mark.monitored]

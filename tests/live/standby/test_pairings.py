@@ -8,8 +8,8 @@ from tests.live.docker_hosts import ADDRESSES, FOUR_HOSTS
 from tests.live.ledger import Load, fill, lost
 from tests.live.two_sites import COMMON, HANG_SECONDS, SOURCE, ask, missing_at, promote, two_sites
 from tests.waiting import wait_until
-from topologies.converge.hand_back import sole_primary
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.hand_back import sole_primary
 from topologies.plan.config_files import CONFIG, SCRIPTS
 
 pytestmark = pytest.mark.full

@@ -26,12 +26,12 @@ from tests.live.two_sites import (
     wait_for_status,
 )
 from tests.waiting import wait_until
-from topologies.converge.hand_back import sole_primary
-from topologies.converge.standby_roles import demote, into_standby, send, stop_watching
 from topologies.errors import ExitCode
-from topologies.health.observation import observe
+from topologies.health.observing.observation import observe
 from topologies.monitoring.kept_connection import Server
 from topologies.monitoring.roles import Roles
+from topologies.operations.converge.hand_back import sole_primary
+from topologies.operations.converge.standby_roles import demote, into_standby, send, stop_watching
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import Fleet
 

@@ -6,7 +6,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from topologies.errors import UsageError
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 KEY = "cart"
 ERRORS = (redis.RedisError, redis.exceptions.RedisClusterException)

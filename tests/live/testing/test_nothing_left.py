@@ -10,11 +10,11 @@ import pytest
 import redis
 
 from tests.live.harness import engine
+from topologies.docker.containers import owned_objects
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts import owned_objects
 from topologies.stack.runs import Run, this_run
 from topologies.testing import sandbox
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 OWNER = """
 import sys, time

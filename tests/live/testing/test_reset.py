@@ -4,7 +4,7 @@ import pytest
 import redis
 
 from topologies.servers.node_connections import Fleet, node_client
-from topologies.waiting import wait_until
+from topologies.util.waiting import wait_until
 
 
 def on_primary(stack, user="admin"):

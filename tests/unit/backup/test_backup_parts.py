@@ -27,17 +27,17 @@ from topologies.backup.repository.catalogue import entries, find
 from topologies.backup.repository.home import STATUS, BackupHome
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps, make_id, missing_snapshots, skew_seconds
 from topologies.backup.repository.restic import NoRepository, Repository, RepositoryEntry, parse_entry
-from topologies.byte_sizes import MIB
 from topologies.errors import Busy, CheckFailed, InvalidInput, ToolkitError, Unreachable
+from topologies.operations.reshard.lease import is_valid
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
-from topologies.reshard.lease import is_valid
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Persistence, Replication, ServerInfo
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.util.byte_sizes import MIB
 
 REPOSITORY = Repository("/repository", Path("/nowhere/password"), Path("/nowhere/cache"))
 

@@ -14,8 +14,8 @@ from topologies.backup.job import main as container_job
 from topologies.backup.job.protocol import Extract, WantedFile
 from topologies.backup.restore import extract
 from topologies.backup.restore.extract import PURPOSE, temporary_volume
+from topologies.docker.containers import owned_objects
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts import owned_objects
 from topologies.stack.runs import this_run
 
 DEAD = "/".join((*str(this_run()).split("/")[:3], "1", "0"))

@@ -11,9 +11,9 @@ from topologies.backup.restore import shard_count as module
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, InvalidInput, UsageError
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import Spec
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 SMALL: dict[str, Any] = {"memory": {"maxmemory": "64mb"}, "replication": {"backlog": "4mb"}}
 BACKUPS = StackBackups("shop", BackupSettings(repository="/srv/backups"))

@@ -7,7 +7,7 @@ import pytest
 
 from topologies.backup.job import resource_limits
 from topologies.backup.job.resource_limits import CATCH_UP_SECONDS, LEAST_BYTES, PORTION_SECONDS, RateLimit
-from topologies.byte_sizes import MIB
+from topologies.util.byte_sizes import MIB
 
 
 class Clock:

@@ -27,7 +27,7 @@ from topologies.backup.restore.compatibility import FilesDoNotFit, assign_files,
 from topologies.backup.restore.exchange_files import WantedFile, fetch, swap
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, HoldsData, Unreachable, UsageError
-from topologies.health.observation import ClusterView, NodeState, Observation
+from topologies.health.observing.observation import ClusterView, NodeState, Observation
 from topologies.servers.capacity import Capacity
 from topologies.servers.replies import ClusterNode, data_memory_bytes
 from topologies.spec.fields.backup import BackupSettings

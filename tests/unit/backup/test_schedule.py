@@ -17,8 +17,8 @@ from topologies.backup.repository.home import BackupHome
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands import backup as backup_script
 from topologies.errors import UsageError
-from topologies.health.diagnosis import diagnose
-from topologies.health.facts import Facts
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.observing.facts import Facts
 from topologies.spec.fields.backup import BackupSettings
 
 BERLIN = ZoneInfo("Europe/Berlin")

@@ -14,8 +14,8 @@ from topologies.backup.job.protocol import Accept, Check, JobSetup, Prune
 from topologies.backup.repository import maintenance
 from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.suspect_backups import shrinkage
-from topologies.byte_sizes import MIB
 from topologies.errors import InvalidInput, Unreachable
+from topologies.util.byte_sizes import MIB
 
 ONLY_THE_LAST = {"last": 1, "daily": 0, "weekly": 0, "monthly": 0}
 

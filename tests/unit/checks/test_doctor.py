@@ -7,11 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from topologies.checks import doctor as machine_check
 from topologies.commands import doctor
 from topologies.commands._command import exit_code
 from topologies.plan.nodes import CLIENT_IMAGE
-from topologies.provision.doctor import machine_check
-from topologies.pulumi_cli import install
+from topologies.stack.pulumi_cli import install
 
 GIB = 1024**2
 """In the unit of `df -k`."""

@@ -9,9 +9,9 @@ import pytest
 from tests.live.harness import process_mark
 from tests.live.sweep import forsaken
 from tests.waiting import wait_until
+from topologies.checks.verify import CheckResult
 from topologies.commands.verify import exit_code
 from topologies.errors import ExitCode
-from topologies.verify.run_checks import CheckResult
 from topologies.verify.subject import read_processes
 
 RECORD = (

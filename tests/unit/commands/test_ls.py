@@ -9,10 +9,10 @@ import pytest
 from tests.unit.observations import formed, inventory_of, observed, silent
 from topologies.commands import ls
 from topologies.commands._command import exit_code
+from topologies.docker.engine.labelled_stacks import LabelledStack
 from topologies.errors import Unreachable
-from topologies.health.facts import Facts
-from topologies.hosts.labelled_stacks import LabelledStack
-from topologies.pulumi_cli.failures import NoStack
+from topologies.health.observing.facts import Facts
+from topologies.stack.pulumi_cli.failures import NoStack
 
 INVENTORY = inventory_of("cluster")
 

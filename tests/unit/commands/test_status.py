@@ -23,9 +23,9 @@ from tests.unit.observations import (
 from topologies.commands._status import data, exit_code_of, size, view
 from topologies.commands.cli import client_options, exec_command
 from topologies.errors import ExitCode
-from topologies.health.diagnosis import verdict
-from topologies.health.node_summary import describe_persistence, summarize_nodes
-from topologies.health.observation import NodeState
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.node_summary import describe_persistence, summarize_nodes
+from topologies.health.observing.observation import NodeState
 from topologies.stack.inventory import Access, Credentials, Inventory
 
 CLUSTER = inventory_of("cluster")

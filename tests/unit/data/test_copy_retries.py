@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.clock import FakeClock
-from topologies import waiting
 from topologies.data.copy import copy_snapshots
 from topologies.data.copy.stream import CopyPosition
 from topologies.data.copy.target_shards import TargetMoved
+from topologies.util import waiting
 
 ATTEMPTS = 4 * int(copy_snapshots.FAILOVER_SECONDS / copy_snapshots.POLL_SECONDS)
 

@@ -5,13 +5,13 @@ import re
 import pytest
 
 from toolchain.manual.spec import DEFAULT, NO_DEFAULT, PAGE, model_default, page
-from topologies.byte_sizes import write_bytes
 from topologies.paths import PROJECT_FOLDER
 from topologies.plan.memory import PUBSUB_BUFFER
 from topologies.spec.default_objectives import objectives_of
 from topologies.spec.field_paths import FREE_SECTIONS, all_fields, by_word, section_of
 from topologies.spec.fields.stack import Spec
 from topologies.spec.server_parameters import recorded
+from topologies.util.byte_sizes import write_bytes
 
 ROWS = {
     path: (values, default)

@@ -20,7 +20,7 @@ def test_the_wait_ends_after_a_whole_healthy_second(
     slept: list[float] = []
     clock = SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append, process_time=lambda: 0)
     monkeypatch.setattr(repetition, "time", clock)
-    monkeypatch.setattr("topologies.waiting.time", clock)
+    monkeypatch.setattr("topologies.util.waiting.time", clock)
     monkeypatch.setattr(steady_state, "find_problem", lambda _: "two primaries" if begins <= sum(slept) < ends else None)
     access: Any = None
     assert wait_until_steady(access, 10, print, settle_seconds=1) == problem
@@ -37,7 +37,7 @@ def test_looks_at_a_large_stack_take_a_fifth_of_a_processor(monkeypatch: pytest.
 
     clock = SimpleNamespace(monotonic=lambda: sum(slept + used), sleep=slept.append, process_time=lambda: sum(used))
     monkeypatch.setattr(repetition, "time", clock)
-    monkeypatch.setattr("topologies.waiting.time", clock)
+    monkeypatch.setattr("topologies.util.waiting.time", clock)
     monkeypatch.setattr(steady_state, "find_problem", look)
     access: Any = None
     assert wait_until_steady(access, 90, print) is None

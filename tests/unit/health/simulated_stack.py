@@ -8,17 +8,17 @@ from dataclasses import dataclass, replace
 
 from tests.unit.observations import PERSISTENCE, observed, sentinel, server, silent
 from tests.unit.simulated_servers import SimulatedCluster
-from topologies import switchover
-from topologies.converge.cluster import planned_slots
-from topologies.converge.converge import decide
+from topologies.docker.volumes.node_volumes import Position, Volume
 from topologies.errors import CheckFailed
-from topologies.health.blocked_nodes import BlockedNode
-from topologies.health.facts import Facts
-from topologies.health.lost_shards import lost_shards
-from topologies.health.observation import PLACEHOLDER, NodeState, Observation
-from topologies.health.obstacles import Obstacle
-from topologies.hosts.node_volumes import Position, Volume
-from topologies.next_steps import Advice, Remedy
+from topologies.health.diagnosing.lost_shards import lost_shards
+from topologies.health.observing.blocked_nodes import BlockedNode
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import PLACEHOLDER, NodeState, Observation
+from topologies.health.observing.obstacles import Obstacle
+from topologies.operations import switchover
+from topologies.operations.converge.cluster import planned_slots
+from topologies.operations.converge.converge import decide
+from topologies.remedies import Advice, Remedy
 from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.stack.inventory import Inventory
 

@@ -4,9 +4,9 @@ import pytest
 
 from tests.unit.observations import inventory_of, observed, replicated
 from topologies.errors import Unreachable
-from topologies.health.diagnosis import diagnose
-from topologies.health.facts import Facts
+from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.gather import try_writes
+from topologies.health.observing.facts import Facts
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.stack.inventory import Access, Credentials
 

@@ -10,10 +10,9 @@ from unittest.mock import MagicMock
 import pytest
 
 from tests.unit.observations import blank, inventory_of, observed, primary, replicated, silent
-from topologies.converge import closed_nodes
 from topologies.data.copy.target_shards import TargetShards
 from topologies.errors import Busy, CheckFailed, HoldsData
-from topologies.health.observation import NodeState, Observation
+from topologies.health.observing.observation import NodeState, Observation
 from topologies.migration import abandon, cut_over, release, return_risk
 from topologies.migration.record import Record, State
 from topologies.migration.relay import Relay
@@ -22,6 +21,7 @@ from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.stream_commands import KeyPositions, Router
 from topologies.migration.target import Target
+from topologies.operations.converge import closed_nodes
 from topologies.servers.closed_for_restore import CHECK, is_given_up
 from topologies.servers.replication_stream import Command
 from topologies.servers.resp import packed

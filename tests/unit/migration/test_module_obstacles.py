@@ -5,9 +5,9 @@ import pytest
 from topologies.migration.fitting_spec import fitting_spec
 from topologies.migration.module_obstacles import TargetModules, other_settings
 from topologies.migration.source_facts import SourceFacts
-from topologies.modules.time_series import takes_own_time
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.load import parse_spec
+from topologies.spec.modules.time_series import takes_own_time
 
 POLICY = ["COMPACTION_POLICY", "max:1M:1h;min:1m:1h"]
 REDIS_STACK = SourceFacts(

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from tests.unit.observations import inventory_of, observed, replicated
-from topologies.health.diagnosis import diagnose
-from topologies.health.facts import Facts
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.observing.facts import Facts
 from topologies.monitoring.deliveries import Deliveries, Delivery
 from topologies.monitoring.notifications import State, outcome
 from topologies.monitoring.receivers import split

@@ -6,7 +6,7 @@ import pytest
 from redis.exceptions import ConnectionError as RedisConnectionError
 from redis.exceptions import ResponseError
 
-from topologies.health.obstacles import Obstacle
+from topologies.health.observing.obstacles import Obstacle
 from topologies.monitoring import kept_connection
 from topologies.monitoring.alerts import AGENT_METRICS, ALERTS
 from topologies.monitoring.info_metrics import BY_INFO_FIELD, stand_in

@@ -8,13 +8,14 @@ from types import SimpleNamespace
 
 from tests.unit.clock import FakeClock
 from tests.unit.observations import inventory_of, observed, sentinel, server
-from topologies import switchover, waiting
 from topologies.errors import CheckFailed, Undetermined, Unreachable
-from topologies.health.observation import NodeState
+from topologies.health.observing.observation import NodeState
+from topologies.operations import switchover
 from topologies.paths import NODE_SCRIPTS
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import role
 from topologies.stack.inventory import Access, Credentials
+from topologies.util import waiting
 
 PRIMARY, OFFSET = "node-1", 100
 DOWN, NO_ANSWER = "down", "no answer"

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-from topologies.hosts.container_description import TEMPORARY
+from topologies.docker.containers.container_description import TEMPORARY
 
 HANG_SECONDS = 120
 STEP = r"""

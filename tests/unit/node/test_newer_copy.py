@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from topologies.health.parameters import NEVER_SECONDS, SYNC_DELAY, differing
-from topologies.hosts.node_containers import WAITS_FOR_A_PERSON
+from topologies.docker.containers.node_containers import WAITS_FOR_A_PERSON
+from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY, differing
 from topologies.paths import NODE_SCRIPTS
 
 ME, SECOND, THIRD = "10.0.0.11", "10.0.0.12", "10.0.0.13"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from topologies.hosts.volume_files import LEFT
+from topologies.docker.volumes.volume_files import LEFT
 from topologies.paths import NODE_SCRIPTS
 
 SCRIPT = 'say() { :; }; . "$1/role.sh"; . "$1/data_files.sh"; set_aside_files_of_former_node; set_aside_unused_files'

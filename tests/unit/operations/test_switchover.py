@@ -9,12 +9,12 @@ from tests.unit.observations import grouped, inventory_of, observed, server, sil
 from topologies.commands import switchover as script
 from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
-from topologies.health.observation import NodeState, Observation
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.operations.switchover import Switch, Switched, _fail_over_without_primary, decide, describe, info_moment
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Replication
 from topologies.stack.inventory import Access, Credentials
 from topologies.stack.stack import Stack
-from topologies.switchover import Switch, Switched, _fail_over_without_primary, decide, describe, info_moment
 
 
 def state(name: str, replication: Replication) -> NodeState:

@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from topologies.byte_sizes import MIB
 from topologies.plan.memory import OVERHEAD, SERVER, client_buffers, container_limit, too_much_for
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.spec.fields.stack import Spec
+from topologies.util.byte_sizes import MIB
 
 GIB = 1024 * MIB
 

@@ -10,11 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from topologies.byte_sizes import MIB
 from topologies.plan.addresses import addressing
 from topologies.plan.memory import container_limit
 from topologies.plan.nodes import Plan, make_plan
 from topologies.spec.fields.stack import Spec
+from topologies.util.byte_sizes import MIB
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
+from topologies.docker.engine.host_network import Route
 from topologies.errors import InvalidInput
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
-from topologies.hosts.host_network import Route
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.provision.preflight.address_allocation import allocate

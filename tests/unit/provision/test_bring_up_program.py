@@ -6,10 +6,10 @@ from tests.unit.projects import program
 from topologies.errors import ExitCode, Unreachable
 from topologies.provision.lifecycle import bring_up_program as module
 from topologies.provision.lifecycle import update_hosts
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.program_project import ProgramProject, ProgramStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 
 def with_first_host(address):

@@ -9,8 +9,8 @@ from docker import DockerClient
 
 from tests.unit.observations import formed, inventory_of, observed, replicated, silent, watched
 from tests.unit.provision.test_conflicts import engine_with, plan_of, standing
-from topologies.health.observation import NodeState, Observation
-from topologies.hosts.engine_state import FoundVolume
+from topologies.docker.engine.engine_state import FoundVolume
+from topologies.health.observing.observation import NodeState, Observation
 from topologies.plan.nodes import Plan
 from topologies.provision.preflight import change_preview
 from topologies.provision.preflight.change_preview import ChangePreview, moves_slots, preview_nodes

@@ -7,8 +7,8 @@ from ipaddress import IPv4Network
 import pytest
 
 from topologies.backup.docker_objects import agent_container, file_server_container
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
-from topologies.hosts.host_network import Route, has_address
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume
+from topologies.docker.engine.host_network import Route, has_address
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
 from topologies.provision.preflight.conflicts import problems

@@ -4,7 +4,7 @@ import copy
 
 import pytest
 
-from tests.unit.converge.test_replacement_gate import PROPS
+from tests.unit.operations.converge.test_replacement_gate import PROPS
 from tests.unit.projects import checkout
 from topologies import providers
 from topologies.errors import InvalidInput

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from topologies.hosts import copy_to_volume
+from topologies.docker.volumes import copy_to_volume
 from topologies.providers import FilesProvider
 
 

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 from docker.errors import APIError, NotFound
 
+from topologies.docker.containers.revival import OWNER_LABEL
 from topologies.errors import CheckFailed
-from topologies.hosts.revival import OWNER_LABEL
 from topologies.provision.lifecycle import healing
 from topologies.provision.lifecycle.recovery import parse_state
 

@@ -11,14 +11,14 @@ from tests.unit.observations import blank, formed, inventory_of, observed, prima
 from tests.unit.projects import checkout
 from tests.unit.states import state_of
 from topologies.errors import InvalidInput, Unreachable
-from topologies.health.observation import NodeState
+from topologies.health.observing.observation import NodeState
 from topologies.provision.lifecycle import host_changes
 from topologies.provision.lifecycle.host_changes import without, without_copy
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import Spec
 from topologies.stack import absent_hosts, pending_edits
 from topologies.stack.deployed_spec import edited_fields
 from topologies.stack.inventory import Inventory
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 PREFIX = "urn:pulumi:shop::redis-topologies::redis:topology:Topology$"
 CONTAINER = "docker:index/container:Container"

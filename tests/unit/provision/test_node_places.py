@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundVolume
 from topologies.errors import CheckFailed
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import PLACES_LABEL, make_plan, written_places
 from topologies.plan.placement import place_nodes

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.unit.converge.test_spread_primaries import hosts
 from tests.unit.observations import inventory_of, observed, primary, replica
+from tests.unit.operations.converge.test_spread_primaries import hosts
+from topologies.docker.swarm.membership import seconds_down
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.hosts.swarm import seconds_down
 from topologies.provision.lifecycle import overdue_host
 from topologies.spec.checks import check
 from topologies.spec.load import spec_from_data

@@ -1,6 +1,6 @@
 """Declared parameters are tried on a server of their own when they, or the image, are new."""
 
-from topologies.hosts.engine_state import EngineState, FoundContainer
+from topologies.docker.engine.engine_state import EngineState, FoundContainer
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, make_plan
 from topologies.provision.preflight.parameter_trial import is_due

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from topologies.hosts import owned_objects
-from topologies.hosts.engine_state import EngineState, FoundContainer
-from topologies.hosts.owned_objects import labels
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.owned_objects import labels
+from topologies.docker.engine.engine_state import EngineState, FoundContainer
 from topologies.plan.nodes import Plan
 from topologies.provision import program
 from topologies.spec.fields.stack import Spec

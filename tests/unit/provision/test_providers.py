@@ -5,14 +5,14 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import formed, inventory_of, observed, primary, silent
-from topologies.converge import scaling, without_hosts
-from topologies.converge.converge import ConvergeResult
-from topologies.converge.leaving_nodes import Change
 from topologies.health import gather
-from topologies.health.observation import NodeState
+from topologies.health.observing.observation import NodeState
+from topologies.operations.converge import scaling, without_hosts
+from topologies.operations.converge.converge import ConvergeResult
+from topologies.operations.converge.leaving_nodes import Change
 from topologies.providers import ConvergenceProvider, CredentialsProvider, change_of
-from topologies.pulumi_cli import parent_process
 from topologies.stack.inventory import Access
+from topologies.stack.pulumi_cli import parent_process
 
 
 def props(shards: int = 3, standing: dict[str, Any] | None = None, topology: str = "cluster") -> dict[str, Any]:
@@ -98,7 +98,7 @@ def test_sentinels_restart_for_other_authorities_also_when_these_came_while_a_ho
 
     monkeypatch.setattr(without_hosts, "converge_without", lambda *_: found)
     monkeypatch.setattr(scaling, "reshape", reshape)
-    monkeypatch.setattr("topologies.hosts.left_volumes.mark_left_volumes", lambda *_: None)
+    monkeypatch.setattr("topologies.docker.volumes.left_volumes.mark_left_volumes", lambda *_: None)
     monkeypatch.setattr(parent_process, "end_with_parent", lambda: None)
     provider, state = ConvergenceProvider(), dict[str, Any]()
     for ca, absent, restarts in (

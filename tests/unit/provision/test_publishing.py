@@ -6,16 +6,16 @@ import pytest
 
 from tests.unit.observations import observed, replica, replicated
 from tests.unit.projects import program
-from topologies.converge.hand_back import can_take_back
+from topologies.operations.converge.hand_back import can_take_back
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.provision.lifecycle.publishing import publish_primary, with_published_primary
 from topologies.provision.lifecycle.recovery import PRIMARY_TYPE
-from topologies.pulumi_cli.state_file import SECRET, SIGNATURE, STACK_TYPE
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.state_file import SECRET, SIGNATURE, STACK_TYPE
 
 
 def plan_of(stack, index, tls="off"):
@@ -59,7 +59,7 @@ def test_what_was_written_to_the_state_during_the_switchover_stays(monkeypatch, 
     project, backend = program(tmp_path), [state_of([(cache, "node-1"), (queue, "node-1")])]
     monkeypatch.setattr(project.home, "run", lambda *_, **__: json.dumps(backend[-1]))
     monkeypatch.setattr(project.home, "import_state", backend.append)
-    monkeypatch.setattr("topologies.hosts.state_guard.answering_engines", lambda _: [])
+    monkeypatch.setattr("topologies.docker.state.state_guard.answering_engines", lambda _: [])
     stack = project.stack("cache")
     backend.append(state_of([(cache, "node-1"), (queue, "node-2")]))
     publish_primary(stack, inventory_of(cache), "node-3")

@@ -12,8 +12,8 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import recovery
 from topologies.provision.lifecycle.recovery import StackObject, StackState, parse_state, unknown_objects
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.fields.stack import HostSpec, Spec
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecProject, SpecStack
 
 URN = "urn:pulumi:cluster::redis-topologies::docker:index/container:Container::"

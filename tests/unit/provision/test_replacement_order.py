@@ -5,8 +5,8 @@ import itertools
 
 import pytest
 
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
-from topologies.hosts.volume_files import was_primary
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundVolume
+from topologies.docker.volumes.volume_files import was_primary
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
 from topologies.provision.preflight.existing_nodes import ShapeChange

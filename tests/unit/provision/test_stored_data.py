@@ -2,8 +2,8 @@
 
 import pytest
 
-from topologies.byte_sizes import MIB
 from topologies.provision.preflight.stored_data import last_run
+from topologies.util.byte_sizes import MIB
 
 
 @pytest.mark.parametrize(

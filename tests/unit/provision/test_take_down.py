@@ -14,11 +14,10 @@ from docker.errors import APIError
 
 from tests.unit.observations import inventory_of, observed, server
 from tests.unit.projects import program
+from topologies.docker.containers import node_containers
+from topologies.docker.engine.labelled_stacks import LabelledStack
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, NotOurs, ToolkitError, UsageError
-from topologies.health.observation import NodeState
-from topologies.hosts import node_containers
-from topologies.hosts.labelled_stacks import LabelledStack
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import NodeState
 from topologies.paths import PROJECT_FOLDER
 from topologies.provision.lifecycle import bring_up, other_owners, recovery
 from topologies.provision.lifecycle import take_down as module
@@ -26,10 +25,11 @@ from topologies.provision.lifecycle.confirmation import Declined
 from topologies.provision.lifecycle.program_stacks import Created, created_in_state
 from topologies.provision.lifecycle.recovery import CONTAINER_TYPE, PROVIDER_TYPE, VOLUME_TYPE, labels_of
 from topologies.provision.lifecycle.take_down import NETWORK_TYPE, take_down
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Remedy
 from topologies.stack import kept
 from topologies.stack.lock import RESTORE
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecProject, SpecStack
 
 

@@ -9,14 +9,14 @@ import pytest
 from tests.unit.projects import home
 from tests.unit.provision.test_update_progress import CONTAINER, said, urn
 from topologies.errors import ExitCode, ToolkitError
-from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.update_progress import run_update
+from topologies.remedies import Remedy
 
 AGAIN = "`redis-topologies up --stack shop`"
 NOISE = (said("error", "an unhandled error occurred: Program exited with non-zero exit code: 1"), said("error", "update failed"))
 FAILING_PROVIDER = """
 from topologies import errors
-from topologies.pulumi_cli.provider_errors import _plain_errors
+from topologies.stack.pulumi_cli.provider_errors import _plain_errors
 try:
     with _plain_errors():
         raise {error}

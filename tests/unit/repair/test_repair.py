@@ -15,14 +15,14 @@ from tests.unit.observations import (
     silent,
     with_line,
 )
-from topologies.health.cluster_problems import Evidence
-from topologies.health.observation import ClusterView, NodeState, Observation
-from topologies.health.slots import cluster_slots
+from topologies.health.diagnosing.cluster_problems import Evidence
+from topologies.health.observing.observation import ClusterView, NodeState, Observation
+from topologies.health.observing.slots import cluster_slots
+from topologies.operations.reshard.journal import JournalEntry, JournalState
+from topologies.operations.reshard.slot_plan import Move
 from topologies.repair.evidence import CloserLook, evidence_of
 from topologies.repair.plan import RepairPlan, plan_repair
 from topologies.repair.problem_types import ClusterProblem
-from topologies.reshard.journal import JournalEntry, JournalState
-from topologies.reshard.slot_plan import Move
 from topologies.servers.replies import SLOT_COUNT, OpenSlot, slots_in
 
 INVENTORY = inventory_of("cluster", shards=3, replicas=1)

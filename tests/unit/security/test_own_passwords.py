@@ -11,9 +11,9 @@ import redis
 from tests.program.test_components import plan_of
 from tests.unit.observations import inventory_of
 from topologies.errors import InvalidInput, UsageError
+from topologies.operations.rotation.progress import describe, is_unfinished
+from topologies.operations.rotation.rotate_secrets import new_passwords
 from topologies.plan import outputs
-from topologies.rotation.progress import describe, is_unfinished
-from topologies.rotation.rotate_secrets import new_passwords
 from topologies.security import password_generations
 from topologies.security.password_generations import OwnPasswords, credentials, has_changed, is_current, with_server_hashes
 from topologies.security.password_hashes import password_hash, server_hashes

@@ -13,15 +13,15 @@ import pytest
 
 from tests.unit.fake_connections import FakeFleet, FakeLink
 from tests.unit.observations import blank, formed, inventory_of, observed, replicated
-from topologies.converge import closed_nodes
-from topologies.converge.closed_nodes import replica_changes
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import Busy, CheckFailed, HoldsData, Unreachable
-from topologies.health.diagnosis import verdict
-from topologies.health.observation import Observation
-from topologies.health.problem_types import StackState
-from topologies.health.problems import shape_problems
-from topologies.hosts.node_containers import Containers
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation
+from topologies.operations.converge import closed_nodes
+from topologies.operations.converge.closed_nodes import replica_changes
+from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import closed_for, is_given_up, with_closed_for
 from topologies.servers.declared_users import restore_users, users_of
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Link, identity, identity_problem

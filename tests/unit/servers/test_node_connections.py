@@ -11,8 +11,8 @@ from contextlib import contextmanager
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.converge.actions import Action, act
 from topologies.errors import NotOurs, ToolkitError, Unreachable
+from topologies.operations.converge.actions import Action, act
 from topologies.servers.application_client import mapped
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet, Link, Refused, endpoint, identity, identity_problem

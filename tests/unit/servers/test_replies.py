@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from topologies.health.observation import cluster_view
+from topologies.health.observing.observation import cluster_view
 from topologies.servers.replies import (
     OpenSlot,
     UnexpectedReply,

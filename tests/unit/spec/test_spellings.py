@@ -3,12 +3,12 @@
 import pytest
 import yaml
 
-from topologies.byte_sizes import MIB
 from topologies.spec.durations import seconds_of
 from topologies.spec.field_paths import all_fields
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import parse_spec, spec_from_data
 from topologies.spec.spellings import standard_spelling, time_unit
+from topologies.util.byte_sizes import MIB
 
 SAME = [
     ("topology", "Cluster", "cluster"),

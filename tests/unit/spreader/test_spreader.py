@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.unit.converge.test_spread_primaries import hosts
 from tests.unit.observations import formed, inventory_of, observed
-from topologies.health.hosts import majority_warnings
+from tests.unit.operations.converge.test_spread_primaries import hosts
+from topologies.health.diagnosing.hosts import majority_warnings
 from topologies.spec.majority_after_loss import survives_any_host
 from topologies.spreader import agent
 from topologies.spreader.steadiness import Steadiness

@@ -10,12 +10,12 @@ from topologies.commands._command import exit_code
 from topologies.commands._spec_file import deployed_from, refuse_secrets, spec_argument, stack_of_file
 from topologies.errors import UsageError
 from topologies.provision.lifecycle.bring_up import take_over_settings
-from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack import deployed_settings
 from topologies.stack import find_project as module
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.find_project import ProjectOptions, find_project, project_for_files
 from topologies.stack.program_project import ProgramProject
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.spec_project import built_in_folder
 
 

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from tests.unit.projects import checkout, home
-from tests.unit.pulumi_cli.test_processes import backend, write_lock  # noqa: F401 - a fixture
+from tests.unit.stack.pulumi_cli.test_processes import backend, write_lock  # noqa: F401 - a fixture
 from topologies.errors import Busy
 from topologies.paths import PROJECT_FOLDER
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack.lock import DRILL, EXCLUDES, MIGRATION, OWN_DRILL, REPAIR, RESHARD, RESTORE, UPDATE, Locks
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 
 HOLDER = """
 import sys

@@ -7,9 +7,9 @@ import pytest
 
 from topologies.errors import Unreachable
 from topologies.paths import PROJECT_FOLDER
-from topologies.pulumi_cli.backend import backend_url
 from topologies.stack import ownership
 from topologies.stack.ownership import owner_id
+from topologies.stack.pulumi_cli.backend import backend_url
 
 RELEASE_0_1 = {"machine": "0123456789abcdef", "stack": "cluster"}
 

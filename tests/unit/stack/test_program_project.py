@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.unit.observations import inventory_of
-from tests.unit.pulumi_cli.test_processes import write_lock
+from tests.unit.stack.pulumi_cli.test_processes import write_lock
 from topologies.errors import Busy, Unreachable
 from topologies.spec.checks import check
 from topologies.stack import program_state

@@ -11,9 +11,9 @@ import pytest
 from tests.unit.projects import home
 from topologies.errors import ToolkitError, Unreachable
 from topologies.provision.resources.owner import lasting_owner
-from topologies.pulumi_cli.stack_tags import tag_name
-from topologies.pulumi_cli.workspace import Workspace
 from topologies.stack import kept
+from topologies.stack.pulumi_cli.stack_tags import tag_name
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.recorded_owner import owner_of
 
 FIRST, SECOND = "s3://states?region=eu-west-1&profile=me", "s3://states/?profile=colleague&region=eu-west-1"

@@ -4,7 +4,7 @@ import pytest
 
 from topologies.errors import InvalidInput
 from topologies.paths import PROJECT_FOLDER
-from topologies.pulumi_cli.backend import project_settings
+from topologies.stack.pulumi_cli.backend import project_settings
 from topologies.stack.spec_project import SpecProject, built_in_folder
 
 SHIPPED = [

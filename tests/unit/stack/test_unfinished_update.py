@@ -9,11 +9,11 @@ from topologies.errors import Unreachable
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.state_file import SECRET, SIGNATURE
 from topologies.spec.fields.stack import Spec
 from topologies.stack.kept import CREDENTIALS_TYPE
 from topologies.stack.program_state import COMPONENT_TYPE, FILES_TYPE
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.state_file import SECRET, SIGNATURE
 
 PLAN = make_plan(Spec.model_validate({"topology": "replication", "engine": {"version": "8.8"}}), "shop", addressing(7))
 URN = f"urn:pulumi:prod::shop::{COMPONENT_TYPE}::cache"

@@ -17,22 +17,21 @@ from dataclasses import fields
 from typing import Any
 
 import topologies
-from tests.unit.advice.test_diagnosis import PAGES, USERS, judged, key, shard
 from tests.unit.observations import formed, inventory_of, observed, silent
+from tests.unit.tuning.test_tuning_report import PAGES, USERS, judged, key, shard
 from topologies import recipes, testing
 from topologies.backup.agent.metrics import metrics as backup_metrics
 from topologies.backup.agent.tasks import AgentState
-from topologies.byte_sizes import MIB
 from topologies.commands import _status, advise
 from topologies.commands._command import as_command, exit_code
 from topologies.commands.drift import Row as Drift
 from topologies.commands.main import COMMANDS, app, load
+from topologies.docker.network.direct_addresses import with_direct_addresses
+from topologies.docker.swarm.host_check import HostFacts, HostProblem
 from topologies.drills.definition import catalogue
 from topologies.drills.workloads.registry import GROUPS, WORKLOADS
 from topologies.errors import ExitCode
-from topologies.health.diagnosis import verdict
-from topologies.hosts.direct_addresses import with_direct_addresses
-from topologies.hosts.host_check import HostFacts, HostProblem
+from topologies.health.diagnosing.diagnosis import verdict
 from topologies.migration.cut_over import Switch
 from topologies.migration.source_flows import Status
 from topologies.monitoring.alerts import ALERTS
@@ -43,6 +42,7 @@ from topologies.plan.nodes import make_plan
 from topologies.spec.field_paths import all_fields, choices
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory
+from topologies.util.byte_sizes import MIB
 
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
 DOCUMENTED_NAMES = {

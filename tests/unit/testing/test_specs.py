@@ -2,13 +2,13 @@
 
 import pytest
 
-from topologies.byte_sizes import MIB
 from topologies.errors import InvalidInput
 from topologies.paths import PROJECT_FOLDER
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import spec_from_data
 from topologies.testing.specs import TOPOLOGIES, sandbox_spec
 from topologies.throwaway.isolation import LEFT_OUT, isolated
+from topologies.util.byte_sizes import MIB
 
 PRODUCTION = """
 topology: Cluster

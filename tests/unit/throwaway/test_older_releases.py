@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from topologies.pulumi_cli.backend import local_backend
+from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.stack.runs import this_run
 from topologies.throwaway import older_releases as module
 from topologies.throwaway.older_releases import processes_of, remove_pulumi_leftovers

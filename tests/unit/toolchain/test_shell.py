@@ -12,7 +12,7 @@ import pytest
 
 from toolchain import images
 from topologies.paths import PROJECT_FOLDER
-from topologies.pulumi_cli.backend import local_backend
+from topologies.stack.pulumi_cli.backend import local_backend
 
 SCRIPTS = sorted(
     [

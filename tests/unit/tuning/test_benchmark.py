@@ -5,11 +5,11 @@ from dataclasses import replace
 
 import pytest
 
-from topologies.benchmark.load_agent import is_whole
-from topologies.benchmark.result import LoadSettings, Result, Round, compare, read_result
 from topologies.errors import InvalidInput
-from topologies.histogram import added, bucket_of, percentile
 from topologies.servers.resp import packed
+from topologies.tuning.benchmark.load_agent import is_whole
+from topologies.tuning.benchmark.result import LoadSettings, Result, Round, compare, read_result
+from topologies.util.histogram import added, bucket_of, percentile
 
 LOAD = LoadSettings(connections=24, rate=0, read_share=0.8, value_bytes=100, keys=1000, processes=1, seconds=3)
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from topologies.advice.estimates import Estimate, accesses, merged, percentile, share
-from topologies.advice.key_groups import pattern_of
-from topologies.advice.node_counters import _growth
+from topologies.tuning.estimates import Estimate, accesses, merged, percentile, share
+from topologies.tuning.key_groups import pattern_of
+from topologies.tuning.node_counters import _growth
 
 
 def test_share() -> None:

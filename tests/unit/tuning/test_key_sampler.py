@@ -6,12 +6,12 @@ from typing import Any, cast
 import pytest
 
 from tests.unit.clock import FakeClock, StopAfter
-from topologies.advice import key_sampler
-from topologies.advice.key_sampler import KeySampler, longest_by_type
-from topologies.advice.samples import Elements, ShardKeys
-from topologies.byte_sizes import MIB
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.node_connections import Refused
+from topologies.tuning import key_sampler
+from topologies.tuning.key_sampler import KeySampler, longest_by_type
+from topologies.tuning.samples import Elements, ShardKeys
+from topologies.util.byte_sizes import MIB
 
 HASH = b"profile:7"
 GONE = b"gone:1"

@@ -7,15 +7,15 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.advice.advice import Advice, NotMeasurable
-from topologies.advice.diagnosis import Diagnosis, diagnose
-from topologies.advice.key_load import busiest_keys
-from topologies.advice.load_rules import time_series_faults
-from topologies.advice.report import render
-from topologies.advice.samples import CommandUse, Elements, HotSlot, KeySample, NodeUse, ShardKeys, SlowCall, StackSample
-from topologies.advice.slot_load import MOST_SLOTS, hottest
-from topologies.byte_sizes import MIB
 from topologies.spec.load import parse_spec
+from topologies.tuning.html_report import render
+from topologies.tuning.key_load import busiest_keys
+from topologies.tuning.load_rules import time_series_faults
+from topologies.tuning.recommendation import Advice, NotMeasurable
+from topologies.tuning.samples import CommandUse, Elements, HotSlot, KeySample, NodeUse, ShardKeys, SlowCall, StackSample
+from topologies.tuning.slot_load import MOST_SLOTS, hottest
+from topologies.tuning.tuning_report import Diagnosis, diagnose
+from topologies.util.byte_sizes import MIB
 
 FAST = {1: 900, 4: 990, 16: 1000}
 INFO = {"used_memory": str(40 * MIB), "maxmemory": str(256 * MIB), "maxmemory_policy": "noeviction"}

@@ -24,7 +24,7 @@ sys.exit(1)
 """
 COMMAND = """
 import sys
-from topologies.pulumi_cli.terminal import exit_code, run_visibly
+from topologies.stack.pulumi_cli.terminal import exit_code, run_visibly
 code = run_visibly([sys.executable, "-c", *sys.argv[1:]], handles_hangup=False)
 print("cleaning up", flush=True)
 sys.exit(exit_code(code))

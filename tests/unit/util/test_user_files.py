@@ -14,12 +14,12 @@ from topologies.commands.migrate import LoginFiles, _login
 from topologies.drills.definition import CATALOGUE, find, read
 from topologies.errors import InvalidInput
 from topologies.migration.source import SourceAddress
+from topologies.operations.standby.source import read_source
 from topologies.security.ca_folder import read_ca_folder
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.program_state import read_outputs
-from topologies.standby.source import read_source
-from topologies.user_files import read_piped_text
+from topologies.util.user_files import read_piped_text
 
 BUNDLE = f"# Főtanúsítvány\n{CERTIFICATE}"
 

@@ -5,9 +5,9 @@ import logging
 import pytest
 
 from tests.unit.clock import FakeClock
-from topologies import waiting
 from topologies.errors import Busy, CheckFailed, Undetermined
-from topologies.waiting import Wait, retry, wait_until
+from topologies.util import waiting
+from topologies.util.waiting import Wait, retry, wait_until
 
 
 @pytest.fixture(autouse=True)

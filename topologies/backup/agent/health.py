@@ -8,7 +8,7 @@ from typing import Any
 from topologies.backup.agent.schedule import REHEARSAL_GRACE, is_ahead, rehearsal_due
 from topologies.backup.agent.tasks import AgentState, Step
 from topologies.backup.repository.suspect_backups import explain_suspect
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.spec.fields.backup import BackupSettings
 
 SOLVED = "when that is solved"

@@ -10,10 +10,10 @@ from topologies.backup.agent.health import BackupHealth, judge
 from topologies.backup.docker_objects import HOME, agent_container
 from topologies.backup.point_in_time.archiver import STATE as ARCHIVE_STATE
 from topologies.backup.repository.home import AGENT_STATE, ALIVE, STATUS
+from topologies.docker.containers.node_containers import run_script
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError, Unreachable
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_containers import run_script
-from topologies.next_steps import Remedy, as_message
+from topologies.remedies import Remedy, as_message
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 

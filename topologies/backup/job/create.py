@@ -16,12 +16,12 @@ from topologies.backup.repository.catalogue import MANIFEST_FILE, tags_of
 from topologies.backup.repository.manifest import INTERRUPTED, Manifest, ShardRecord, gaps, skew_seconds
 from topologies.backup.repository.restic import Repository
 from topologies.errors import Busy, CheckFailed, ToolkitError
-from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import Slots
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access, Inventory
-from topologies.waiting import Wait, retry
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, retry
 
 USER = "backup"
 FAILOVER_SECONDS = 30.0

@@ -14,11 +14,11 @@ from topologies.backup.repository.manifest import Manifest, missing_snapshots
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.suspect_backups import UNLIMITED_PERCENT, explain_suspect, trusted, with_missing_verdicts
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.next_steps import Remedy, advised, by_hand
-from topologies.progress import Report
+from topologies.remedies import Remedy, advised, by_hand
 from topologies.spec.fields.backup import VOLUME, BackupSettings
 from topologies.spec.time_zones import time_zone
 from topologies.stack.inventory import Access, Credentials
+from topologies.util.progress import Report
 
 
 class JobContext:

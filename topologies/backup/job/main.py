@@ -47,12 +47,12 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect, shrinkage, trusted
 from topologies.backup.restore.exchange_files import discard, fetch, swap
-from topologies.byte_sizes import format_bytes
 from topologies.data.append_only_rewrite import rewrite_in_place
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
-from topologies.plural import plural
 from topologies.stack.inventory import Access
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
 
 EXTRACT_WIDTH = 4
 END_SECONDS = 5.0

@@ -8,9 +8,9 @@ from typing import Any
 
 from docker.errors import DockerException
 
+from topologies.docker.containers.node_containers import share_of
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_containers import share_of
 from topologies.spec.host_names import LOCAL_HOST
 
 LOW_SHARES, NODE_SHARES = 128, 1024

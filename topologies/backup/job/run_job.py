@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 
 from pydantic import TypeAdapter
 
-from topologies import next_steps
+from topologies import remedies
 from topologies.backup.docker_objects import (
     FOREIGN_FILE_CAPABILITIES,
     HOME,
@@ -41,18 +41,26 @@ from topologies.backup.job.protocol import (
 )
 from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.stack_backups import StackBackups
-from topologies.byte_sizes import format_bytes
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import (
+    DEFAULT_NETWORK,
+    NO_NETWORK,
+    ROOT,
+    TEMPORARY,
+    ContainerDescription,
+    Mount,
+    run_command,
+)
+from topologies.docker.containers.container_code import bootstrap, pack
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.provide import provide_image
 from topologies.errors import ExitCode, ToolkitError, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import DEFAULT_NETWORK, NO_NETWORK, ROOT, TEMPORARY, ContainerDescription, Mount, run_command
-from topologies.hosts.container_code import bootstrap, pack
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.images.provide import provide_image
 from topologies.monitoring.operations import noted
-from topologies.next_steps import Advice
 from topologies.plan.nodes import CLIENT_IMAGE
-from topologies.progress import Report
+from topologies.remedies import Advice
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.progress import Report
 
 T = TypeVar("T")
 log = logging.getLogger(__name__)
@@ -206,7 +214,7 @@ def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable
             case Done():
                 return message
             case Failed(text, code, advice):
-                raise JobFailed(next_steps.Message.showing(text, map(Advice.restored, advice)), code)
+                raise JobFailed(remedies.Message.showing(text, map(Advice.restored, advice)), code)
             case Prepared():
                 _send(process, GO_ON)
     output = process.stderr.read().decode(errors="replace").strip()

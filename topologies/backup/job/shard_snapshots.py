@@ -20,13 +20,13 @@ from topologies.backup.job.source_nodes import SnapshotSource
 from topologies.backup.repository.catalogue import shard_file, tags_of
 from topologies.backup.repository.manifest import ShardRecord
 from topologies.backup.repository.restic import Repository
-from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.progress import Report
 from topologies.servers.node_connections import Fleet, endpoint
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access, Inventory
-from topologies.waiting import Wait
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 USER = "backup"
 WIDTH = 8

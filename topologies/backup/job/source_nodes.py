@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.observation import cluster_view
-from topologies.next_steps import Remedy
-from topologies.reshard.lease import LEASE, is_valid
+from topologies.health.observing.observation import cluster_view
+from topologies.operations.reshard.lease import LEASE, is_valid
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import Replication, ServerInfo, Slots, info_fields, module_names, server_info, text, uncovered
 from topologies.stack.inventory import Inventory, NodeEntry

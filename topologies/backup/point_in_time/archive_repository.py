@@ -14,8 +14,8 @@ from typing import Any
 from topologies.backup.point_in_time.segments import ArchiveIndex, Piece, Segment, segments_with
 from topologies.backup.repository.restic import PIPE_BYTES, NoRepository, Repository, RepositoryEntry
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.plural import plural
-from topologies.progress import Report
+from topologies.util.plural import plural
+from topologies.util.progress import Report
 
 SEGMENT_FILE, BASE_FILE = "segment", "base"
 ANSWER_SECONDS = 60.0

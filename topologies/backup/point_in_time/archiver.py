@@ -26,7 +26,7 @@ from topologies.backup.repository.rest_server import find_archive
 from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.stale_locks import ARCHIVE_HOSTS, job_is_alive, remove_abandoned_locks
 from topologies.errors import Busy, ExitCode, ToolkitError
-from topologies.progress import Report
+from topologies.util.progress import Report
 
 STATE = "archive.json"
 """In the agent's home: what `status` tells of the archive."""

@@ -18,7 +18,7 @@ from topologies.backup.point_in_time.segments import wanted
 from topologies.backup.restore.extract import temporary_volume, writer
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.scratch_content import AOF_MANIFEST, FilesOnVolume
-from topologies.progress import Report
+from topologies.util.progress import Report
 
 
 def archived(backups: StackBackups) -> dict[str, list[NodeArchive]]:

@@ -15,8 +15,8 @@ from topologies.backup.point_in_time.aof_copier import AofCopier
 from topologies.backup.point_in_time.node_files import ConnectionLost, HostFiles, NodeFiles, RemoteFiles, local_files
 from topologies.backup.point_in_time.restore_plan import RoleRecord, format_second
 from topologies.errors import Busy, ToolkitError, Unreachable
-from topologies.health.observation import cluster_view
-from topologies.reshard.lease import LEASE, is_valid
+from topologies.health.observing.observation import cluster_view
+from topologies.operations.reshard.lease import LEASE, is_valid
 from topologies.servers.node_connections import Fleet, Link, Refused, helper_endpoint
 from topologies.servers.replies import info_fields, text
 from topologies.spec.ports_and_subnets import FILES_OCTET

@@ -6,8 +6,8 @@ from datetime import datetime
 
 from topologies.backup.repository.restic import RepositoryEntry
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.next_steps import Remedy, advised
-from topologies.plural import plural
+from topologies.remedies import Remedy, advised
+from topologies.util.plural import plural
 
 LATEST = "latest"
 MANIFEST_FILE = "manifest.json"

@@ -15,7 +15,7 @@ from topologies.backup.docker_objects import HOME
 from topologies.backup.repository.manifest import make_id
 from topologies.backup.repository.restic import SSH_KEY, SSH_KNOWN_HOSTS
 from topologies.errors import Busy, InvalidInput, ToolkitError
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 BEGUN = "begun"
 """Note: a backup or a prune has begun and not ended well, so it may have left data in the repository."""

@@ -22,9 +22,9 @@ from topologies.backup.repository.restic import Repository
 from topologies.backup.repository.retention import KEPT_AFTER_RESTORE, decide_retention
 from topologies.backup.repository.stale_locks import remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect
-from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.next_steps import Remedy, as_message
+from topologies.remedies import Remedy, as_message
+from topologies.util.byte_sizes import format_bytes
 
 
 def verify(job: JobContext, request: protocol.Verify) -> Verification:

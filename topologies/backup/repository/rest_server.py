@@ -13,7 +13,7 @@ from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 from topologies.backup.repository.restic import REACH_SECONDS, Repository
 from topologies.errors import Unreachable
-from topologies.next_steps import Blank, Remedy
+from topologies.remedies import Blank, Remedy
 from topologies.spec.fields.backup import ARCHIVE_FOLDER, REST, beside
 
 MOST_FOLDERS = 2

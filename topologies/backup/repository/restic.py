@@ -21,7 +21,7 @@ from typing import Any, Self
 from topologies.backup.docker_objects import LOCAL
 from topologies.backup.job.resource_limits import is_left_to_servers
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.spec.fields.backup import SFTP
 
 NO_REPOSITORY, LOCKED, WRONG_PASSWORD = 10, 11, 12

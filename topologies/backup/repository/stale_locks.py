@@ -18,8 +18,8 @@ from topologies.backup.job.job_context import JobContext
 from topologies.backup.repository.home import BackupHome
 from topologies.backup.repository.rest_server import rest_request
 from topologies.backup.repository.restic import Repository
-from topologies.plural import plural
 from topologies.spec.fields.backup import REST
+from topologies.util.plural import plural
 
 HOSTS, ARCHIVE_HOSTS = "hosts", "archive-hosts"
 """Folders for the files of jobs that lock the backups, and of agents that lock the archive."""

@@ -9,9 +9,9 @@ from dataclasses import replace
 
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.manifest import Manifest, ShardRecord
-from topologies.byte_sizes import MIB, format_bytes
-from topologies.next_steps import Remedy, advised
-from topologies.plural import plural
+from topologies.remedies import Remedy, advised
+from topologies.util.byte_sizes import MIB, format_bytes
+from topologies.util.plural import plural
 
 MIN_LOST_KEYS, MIN_LOST_BYTES = 10, MIB
 """Minimum loss that counts, because tiny data sets often halve. A smaller loss counts only if the backup is empty."""

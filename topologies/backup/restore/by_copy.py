@@ -10,18 +10,18 @@ from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.extract import extracted
 from topologies.backup.restore.prepare_nodes import close_for_backup, start_nodes
 from topologies.backup.stack_backups import StackBackups
-from topologies.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
 from topologies.data.copy.copy_snapshots import CopyResult, copy_into_stack, ignore
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.scratch_content import Content
-from topologies.hosts.node_containers import Containers
+from topologies.docker.containers.node_containers import Containers
 from topologies.monitoring.operations import noted
-from topologies.progress import Report
-from topologies.reshard.journal import discard_restored
+from topologies.operations.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
+from topologies.operations.reshard.journal import discard_restored
 from topologies.servers.closed_for_restore import is_given_up
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE, UPDATE
 from topologies.stack.stack import locks_of
+from topologies.util.progress import Report
 
 
 def restore_by_copy(

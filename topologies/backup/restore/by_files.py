@@ -33,19 +33,18 @@ from topologies.backup.restore.exchange_files import TARGETS, stamp_command
 from topologies.backup.restore.loaded_files import LoadedNode, doubt
 from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_backup, start_nodes
 from topologies.backup.stack_backups import StackBackups
-from topologies.converge.closed_nodes import open_nodes, telling_what_stays_closed
-from topologies.converge.converge import reach_shape
-from topologies.converge.return_to_shards import return_spare_replicas
 from topologies.data.digest import Comparison, of_data
+from topologies.docker.containers.node_containers import DATA, Containers
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined, UsageError
-from topologies.health.observation import ClusterView, Observation, observe
-from topologies.health.shards import live_shard_of, live_shards
-from topologies.hosts.node_containers import DATA, Containers
-from topologies.hosts.stack_engines import StackEngines
+from topologies.health.observing.observation import ClusterView, Observation, observe
+from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.monitoring.operations import noted
-from topologies.next_steps import Remedy
-from topologies.progress import Report
-from topologies.reshard.journal import discard_restored
+from topologies.operations.converge.closed_nodes import open_nodes, telling_what_stays_closed
+from topologies.operations.converge.converge import reach_shape
+from topologies.operations.converge.return_to_shards import return_spare_replicas
+from topologies.operations.reshard.journal import discard_restored
+from topologies.remedies import Remedy
 from topologies.servers.capacity import Capacity, read_capacity
 from topologies.servers.closed_for_restore import is_given_up
 from topologies.servers.node_connections import Fleet, Refused
@@ -53,7 +52,8 @@ from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import RESTORE, UPDATE
 from topologies.stack.stack import locks_of
-from topologies.waiting import wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import wait_until
 
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
 """Sets the timeout of a load. Servers typically load about 380 MB/s."""

@@ -5,12 +5,12 @@ from dataclasses import replace
 
 from topologies.backup.repository.manifest import Manifest, ShardRecord, gaps
 from topologies.errors import CheckFailed, HoldsData
-from topologies.health.observation import Observation
-from topologies.plural import plural
+from topologies.health.observing.observation import Observation
 from topologies.servers.capacity import Capacity, more_memory
 from topologies.servers.replies import Slots, format_slots
 from topologies.spec.engine_versions import reads_data_of, release
 from topologies.stack.inventory import Inventory, NodeEntry, database_limit
+from topologies.util.plural import plural
 
 
 class FilesDoNotFit(CheckFailed):

@@ -8,13 +8,13 @@ from collections.abc import Collection
 
 from docker.errors import DockerException
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
+from topologies.docker.containers.node_containers import DATA, Containers
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import CheckFailed
-from topologies.health.observation import Observation
-from topologies.health.shards import live_shards
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
-from topologies.hosts.node_containers import DATA, Containers
-from topologies.hosts.stack_engines import StackEngines
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.shards import live_shards
 from topologies.servers.closed_for_restore import FILE
 from topologies.stack.inventory import Inventory, NodeEntry
 

@@ -24,11 +24,11 @@ from topologies.data.scratch_content import FilesOnVolume
 from topologies.data.snapshot_digest import digest_snapshot
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, InvalidInput, Undetermined
-from topologies.plural import plural
-from topologies.progress import Report
 from topologies.stack.inventory import Access, Engine, Inventory
 from topologies.stack.lock import DIGEST
 from topologies.stack.stack import locks_of
+from topologies.util.plural import plural
+from topologies.util.progress import Report
 
 
 def verify_digest(backups: StackBackups, inventory: Inventory, manifest: Manifest, report: Report) -> Digest:

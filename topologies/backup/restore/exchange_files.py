@@ -17,10 +17,10 @@ from typing import IO
 
 from topologies.backup.job.protocol import Transfer, WantedFile, Watch
 from topologies.backup.repository.restic import Repository
-from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, Unreachable
-from topologies.progress import Report
 from topologies.servers.closed_for_restore import FILE as CLOSED_FILE
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.progress import Report
 
 TARGETS = Path("/target")
 """The data volume of each node is mounted below it, under the node's name."""

@@ -14,13 +14,13 @@ from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.scratch_content import FilesOnVolume
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
-from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import database_count
-from topologies.waiting import retry
+from topologies.util.progress import Report
+from topologies.util.waiting import retry
 
 PURPOSE = "files for scratch servers"
 FREE_SECONDS, POLL_SECONDS = 10.0, 0.2

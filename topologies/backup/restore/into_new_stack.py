@@ -10,16 +10,16 @@ from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.into_running_stack import restore
 from topologies.backup.stack_backups import StackBackups
-from topologies.converge.closed_nodes import NOT_EMPTY, close_empty_volume, open_nodes
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, HoldsData
-from topologies.health.observation import observe
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_containers import Containers
-from topologies.plural import plural
-from topologies.progress import Report
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.closed_nodes import NOT_EMPTY, close_empty_volume, open_nodes
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access
+from topologies.util.plural import plural
+from topologies.util.progress import Report
 
 
 def close_new_nodes(image: str, volumes: Mapping[str, str], source: Mapping[str, str]) -> None:

@@ -7,15 +7,15 @@ from topologies.backup.restore.by_files import FileRestoreResult, Proof, restore
 from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
 from topologies.backup.restore.prepare_nodes import start_stopped_nodes
 from topologies.backup.stack_backups import StackBackups
-from topologies.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.data.copy.copy_snapshots import CopyResult
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.observation import observe
-from topologies.hosts.node_containers import Containers
-from topologies.progress import Report
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
 from topologies.stack.stack import locks_of
+from topologies.util.progress import Report
 
 
 def restore(

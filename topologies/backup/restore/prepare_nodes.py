@@ -6,17 +6,17 @@ from functools import partial
 
 from topologies.backup.restore.compatibility import serving_primaries
 from topologies.backup.restore.damaged_nodes import damaged_nodes, set_files_aside
-from topologies.converge.closed_nodes import FOLDER, close_nodes, open_unchanged_nodes
-from topologies.converge.lost_data import refuse_lost_data
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import HoldsData, Unreachable
-from topologies.health.observation import Observation, observe
-from topologies.hosts.node_containers import Containers
-from topologies.next_steps import Remedy
-from topologies.progress import Report
-from topologies.reshard.journal import no_moves
+from topologies.health.observing.observation import Observation, observe
+from topologies.operations.converge.closed_nodes import FOLDER, close_nodes, open_unchanged_nodes
+from topologies.operations.converge.lost_data import refuse_lost_data
+from topologies.operations.reshard.journal import no_moves
+from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import FILE
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import Wait, wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, wait_until
 
 ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.05

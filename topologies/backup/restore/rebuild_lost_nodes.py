@@ -12,22 +12,22 @@ from typing import Any
 from docker.errors import APIError, NotFound
 
 from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS
-from topologies.converge.closed_nodes import close_empty_volume, close_nodes
-from topologies.converge.lost_data import place_blank_nodes
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.docker.state.update_stack import update_stack
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
-from topologies.health.lost_shards import lost_shards
-from topologies.health.observation import observe
-from topologies.hosts.node_containers import Containers
-from topologies.hosts.stack_engines import StackEngines
-from topologies.hosts.update_stack import update_stack
-from topologies.next_steps import Remedy, advised, by_hand
+from topologies.health.diagnosing.lost_shards import lost_shards
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.closed_nodes import close_empty_volume, close_nodes
+from topologies.operations.converge.lost_data import place_blank_nodes
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.progress import Report
+from topologies.remedies import Remedy, advised, by_hand
 from topologies.servers.replies import Slots
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import RESTORE
 from topologies.stack.stack import locks_of, origin_of
-from topologies.waiting import wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import wait_until
 
 
 def rebuild(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> None:

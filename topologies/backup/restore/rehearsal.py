@@ -14,12 +14,11 @@ from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
 from topologies.backup.stack_backups import StackBackups
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.network.remote_engine import require_local_engine
 from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined
-from topologies.hosts import owned_objects
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.remote_engine import require_local_engine
 from topologies.monitoring.operations import noted
-from topologies.progress import Report
 from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
@@ -27,6 +26,7 @@ from topologies.stack.inventory import Access
 from topologies.stack.stack import locks_of
 from topologies.throwaway.isolation import copied_spec
 from topologies.throwaway.stack import throwaway_stack
+from topologies.util.progress import Report
 
 PURPOSE = "rehearsal"
 KEY_PURPOSE = "key rehearsal"

@@ -9,21 +9,21 @@ import yaml
 
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.stack_backups import StackBackups
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, ToolkitError, UsageError
-from topologies.hosts.docker_client import docker_client
-from topologies.next_steps import Remedy
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.plural import plural
-from topologies.pulumi_cli.terminal import run_visibly
+from topologies.remedies import Remedy
 from topologies.servers.capacity import Capacity
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
+from topologies.stack.pulumi_cli.terminal import run_visibly
 from topologies.stack.spec_project import SpecProject, SpecStack
 from topologies.stack.stack import Project
 from topologies.stack.stack_config import GENERATED
 from topologies.throwaway.isolation import LEFT_OUT
+from topologies.util.plural import plural
 
 
 def require_shards(inventory: Inventory, shards: int) -> None:

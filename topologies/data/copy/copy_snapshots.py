@@ -37,16 +37,16 @@ from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, Scra
 from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
-from topologies.health.observation import observe
-from topologies.modules.known import loaded_modules, unchecked
-from topologies.modules.search import Definitions, index_names
-from topologies.plural import plural
-from topologies.progress import Report
+from topologies.health.observing.observation import observe
 from topologies.servers.capacity import Capacity, more_memory, read_capacity
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import data_memory_bytes, databases_with_keys
+from topologies.spec.modules.known import loaded_modules, unchecked
+from topologies.spec.modules.search import Definitions, index_names
 from topologies.stack.inventory import Access
-from topologies.waiting import Wait, wait_until
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, wait_until
 
 WIDTH = 4
 """Snapshots that are loaded, and copied, at the same time."""

@@ -14,7 +14,6 @@ from typing import Any
 
 from redis.crc import key_slot
 
-from topologies.byte_sizes import format_bytes
 from topologies.data.copy.key_values import LARGE_BYTES, NO_EXPIRY, READ_VALUES, STRING, KeyValues
 from topologies.data.copy.large_keys import copy_in_parts
 from topologies.data.copy.snapshot_requirements import used_databases
@@ -22,10 +21,11 @@ from topologies.data.copy.target_shards import TargetConnection, TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
-from topologies.modules import search, time_series
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import RawCommand
 from topologies.servers.node_connections import Refused
+from topologies.spec.modules import search, time_series
+from topologies.util.byte_sizes import format_bytes
 
 OWN_KEY = re.compile(rb"\{?redis-topologies[:}]")
 """Keys of drills, probes and journals. They are no data of the user's, and an old journal must not come back."""

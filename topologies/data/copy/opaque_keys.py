@@ -7,9 +7,9 @@ from contextlib import ExitStack, closing
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
 from topologies.errors import CheckFailed
-from topologies.modules import time_series
-from topologies.modules.known import READ_TYPES
 from topologies.servers.node_connections import Refused
+from topologies.spec.modules import time_series
+from topologies.spec.modules.known import READ_TYPES
 from topologies.stack.inventory import Inventory
 
 READABLE_TYPES = (b"string", b"list", b"set", b"zset", b"hash", b"stream", b"vectorset", b"array")

@@ -6,16 +6,16 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
-from topologies.byte_sizes import format_bytes
 from topologies.data.copy.target_shards import TargetShards
+from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed
-from topologies.health.observation import observe
-from topologies.hosts.node_containers import DATA, Containers
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import info_fields
 from topologies.stack.inventory import Access
-from topologies.waiting import Wait
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.waiting import Wait
 
 WRITE_PROBE = ("FUNCTION", "DELETE", "no-such-library")
 """A write that changes nothing, because no library can have a hyphen in its name."""

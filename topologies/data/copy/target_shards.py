@@ -9,10 +9,10 @@ from typing import Any
 from redis.crc import REDIS_CLUSTER_HASH_SLOTS, key_slot
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.observation import look
-from topologies.health.parameters import MEMORY_LIMITS, declared_limits
-from topologies.health.slots import cluster_slots, require_all_slots
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import look
+from topologies.health.observing.parameters import MEMORY_LIMITS, declared_limits
+from topologies.health.observing.slots import cluster_slots, require_all_slots
+from topologies.remedies import Remedy
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.node_connections import Fleet, Refused

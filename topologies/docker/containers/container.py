@@ -9,8 +9,7 @@ from typing import Any
 from docker.errors import APIError, NotFound
 from docker.models.containers import Container
 
-from topologies.errors import CheckFailed
-from topologies.hosts.container_description import (
+from topologies.docker.containers.container_description import (
     DEFAULT_NETWORK,
     IMAGE_VOLUME,
     LOG_OPTIONS,
@@ -27,7 +26,8 @@ from topologies.hosts.container_description import (
     api_config,
     run_command,
 )
-from topologies.hosts.images.provide import provide_image
+from topologies.docker.images.provide import provide_image
+from topologies.errors import CheckFailed
 
 __all__ = [
     "DEFAULT_NETWORK", "IMAGE_VOLUME", "LOG_OPTIONS", "MIB", "NOBODY", "NO_NETWORK", "NO_NEW_PRIVILEGES", "ROOT", "TEMPORARY",

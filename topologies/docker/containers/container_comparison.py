@@ -6,14 +6,14 @@ Both are texts by name, so that they can be compared and displayed.
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from topologies.byte_sizes import MIB
-from topologies.hosts.container import NOBODY
+from topologies.docker.containers.container import NOBODY
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.memory import SENTINEL_CONTAINER_LIMIT, container_limit
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.ownership import THROWAWAY_OWNER
+from topologies.util.byte_sizes import MIB
 
 SET_BACK = ("memory", "restart policy", "networks")
 """Settings that can be changed on a running container, by hand and by the convergence."""

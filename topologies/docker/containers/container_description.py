@@ -9,9 +9,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from topologies.hosts.docker_cli import docker_command
-from topologies.hosts.docker_client import address_of
-from topologies.hosts.docker_context import configured_proxies
+from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_client import address_of
+from topologies.docker.engine.docker_context import configured_proxies
 from topologies.spec.host_names import LOCAL_HOST
 
 NOBODY, ROOT = "65534:65534", "0:0"

@@ -11,10 +11,10 @@ from typing import Any
 
 from docker.errors import APIError, NotFound
 
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.docker.images.deployed_image import deployed_image_id
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts.images.deployed_image import deployed_image_id
-from topologies.hosts.stack_engines import StackEngines
-from topologies.next_steps import Message, Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.stack.inventory import Inventory, NodeEntry
 
 ANSWER_SECONDS = 60

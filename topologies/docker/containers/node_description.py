@@ -4,7 +4,7 @@ A change here replaces the nodes of every stack. `provision/resources/node_resou
 time.
 """
 
-from topologies.hosts.container import MIB, ContainerDescription, HealthCheck, Mount, Port
+from topologies.docker.containers.container import MIB, ContainerDescription, HealthCheck, Mount, Port
 from topologies.plan.config_files import CONFIG, DATA, health_command, start_command
 from topologies.plan.nodes import Plan, PlannedNode
 

@@ -7,8 +7,8 @@ from datetime import datetime
 
 from docker.errors import APIError, NotFound
 
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import Unreachable
-from topologies.hosts.stack_engines import StackEngines
 from topologies.stack.inventory import NodeEntry
 
 _STAMPED = re.compile(r"^(\d{4}-\d\d-\d\dT[\d:.]+Z) (.*)$", re.MULTILINE)

@@ -13,10 +13,10 @@ from typing import Any, Literal
 
 from docker.errors import APIError, NotFound
 
+from topologies.docker.network.remove_network import NetworkInUse, remove_network
 from topologies.errors import CheckFailed
-from topologies.hosts.remove_network import NetworkInUse, remove_network
 from topologies.stack.runs import is_dead, this_run
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 PURPOSE = "redis-topologies.purpose"
 STACK = "redis-topologies.for-stack"

@@ -7,7 +7,7 @@ from typing import Any
 from docker.errors import APIError, NotFound
 
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.progress import Report
+from topologies.util.progress import Report
 
 OWNER_LABEL = f"{LABEL_PREFIX}.owner"
 

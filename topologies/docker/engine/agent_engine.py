@@ -6,8 +6,8 @@ would write to the archive of the first one, and each would remove what the othe
 
 from collections.abc import Collection, Mapping
 
-from topologies.hosts.docker_client import docker_client
-from topologies.next_steps import Remedy, advised
+from topologies.docker.engine.docker_client import docker_client
+from topologies.remedies import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 
 

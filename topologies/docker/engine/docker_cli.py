@@ -3,10 +3,10 @@
 import os
 from collections.abc import Iterable
 
+from topologies.docker.engine.docker_client import address_of, endpoint_of, is_local, relayed
+from topologies.docker.engine.docker_context import DEFAULT_CONTEXT, context_endpoint, is_same_address
+from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
 from topologies.errors import InvalidInput
-from topologies.hosts.docker_client import address_of, endpoint_of, is_local, relayed
-from topologies.hosts.docker_context import DEFAULT_CONTEXT, context_endpoint, is_same_address
-from topologies.hosts.http_proxy import bypass_proxy_for_engine
 from topologies.spec.host_names import LOCAL_HOST
 
 KEPT = ("DOCKER_CONFIG", "DOCKER_HOST")

@@ -19,16 +19,16 @@ from docker.errors import APIError, DockerException, NotFound, TLSParameterError
 from docker.utils import kwargs_from_env
 from docker.utils.socket import frames_iter
 
+from topologies.docker.engine import podman
+from topologies.docker.engine.docker_context import DockerEndpoint, chosen_endpoint
+from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
 from topologies.errors import Unreachable
-from topologies.hosts import podman
-from topologies.hosts.docker_context import DockerEndpoint, chosen_endpoint
-from topologies.hosts.http_proxy import bypass_proxy_for_engine
-from topologies.next_steps import Remedy
-from topologies.real_time import monotonic
+from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.ssh.destination import parse_address
-from topologies.ssh.http_messages import FAILURE_HEADER
-from topologies.ssh.shared_relays import relay_socket
+from topologies.util.real_time import monotonic
+from topologies.util.ssh.destination import parse_address
+from topologies.util.ssh.http_messages import FAILURE_HEADER
+from topologies.util.ssh.shared_relays import relay_socket
 
 if TYPE_CHECKING:  # the models are slow to import, and every first `pulumi up` loads this module
     from topologies.spec.fields.stack import HostSpec

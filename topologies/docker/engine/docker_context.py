@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from topologies.docker.engine.http_proxy import LOOPBACK, bypass_proxy, bypass_proxy_for_engine
 from topologies.errors import Unreachable
-from topologies.hosts.http_proxy import LOOPBACK, bypass_proxy, bypass_proxy_for_engine
 
 DEFAULT_ADDRESS = "unix:///var/run/docker.sock"
 DEFAULT_CONTEXT = "default"

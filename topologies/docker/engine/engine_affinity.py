@@ -16,9 +16,8 @@ from functools import cache, partial
 from pathlib import Path
 from typing import TypeVar
 
-from topologies.errors import Unreachable
-from topologies.hosts.docker_client import connect
-from topologies.hosts.docker_context import (
+from topologies.docker.engine.docker_client import connect
+from topologies.docker.engine.docker_context import (
     DEFAULT_ADDRESS,
     DockerEndpoint,
     chosen_endpoint,
@@ -26,6 +25,7 @@ from topologies.hosts.docker_context import (
     is_same_address,
     use_endpoint,
 )
+from topologies.errors import Unreachable
 from topologies.paths import state_folder
 from topologies.stack.stack import Stack
 from topologies.stack.stack_config import PROJECT

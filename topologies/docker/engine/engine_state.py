@@ -7,8 +7,8 @@ from typing import Any
 import docker
 from docker.errors import NotFound
 
-from topologies.hosts.docker_client import address_of, is_local
-from topologies.hosts.host_network import Route, listening, read_routes
+from topologies.docker.engine.docker_client import address_of, is_local
+from topologies.docker.engine.host_network import Route, listening, read_routes
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
 

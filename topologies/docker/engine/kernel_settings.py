@@ -3,7 +3,7 @@
 import subprocess
 from collections.abc import Mapping
 
-from topologies.hosts.docker_cli import docker_command
+from topologies.docker.engine.docker_cli import docker_command
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 

@@ -7,8 +7,8 @@ from typing import Any
 
 from docker.errors import DockerException
 
+from topologies.docker.engine.docker_client import docker_client, is_without_engine
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client, is_without_engine
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.ownership import THROWAWAY_OWNER

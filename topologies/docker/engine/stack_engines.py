@@ -4,8 +4,8 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from topologies.docker.engine.docker_client import TIMEOUT_SECONDS, docker_client
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import TIMEOUT_SECONDS, docker_client
 from topologies.stack.inventory import Inventory, NodeEntry
 
 SILENT_SECONDS = 10.0

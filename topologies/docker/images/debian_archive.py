@@ -13,8 +13,8 @@ from urllib.parse import urlsplit
 import requests
 from requests.utils import should_bypass_proxies
 
+from topologies.docker.images.downloads import is_temporary, proxy_variables, with_retries, without_logins
 from topologies.errors import Unreachable
-from topologies.hosts.images.downloads import is_temporary, proxy_variables, with_retries, without_logins
 
 DEFAULT_MIRRORS = {"Debian": "http://deb.debian.org/debian", "Debian-Security": "http://deb.debian.org/debian-security"}
 NO_MIRROR = "-"

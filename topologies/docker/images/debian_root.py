@@ -13,8 +13,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import IO
 
+from topologies.docker.images.debian_archive import DOWNLOADS_AT_ONCE, download, find_archive
 from topologies.errors import Unreachable
-from topologies.hosts.images.debian_archive import DOWNLOADS_AT_ONCE, download, find_archive
 
 PACKAGES_FOLDER = "bootstrap"
 WANTED = ("apt", "mawk")

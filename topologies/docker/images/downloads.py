@@ -5,12 +5,12 @@ import re
 from collections.abc import Callable
 from typing import TypeVar
 
+from topologies.docker.engine.docker_client import address_of
+from topologies.docker.engine.docker_context import configured_proxies
+from topologies.docker.engine.http_proxy import has_proxy
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import address_of
-from topologies.hosts.docker_context import configured_proxies
-from topologies.hosts.http_proxy import has_proxy
-from topologies.progress import Report
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 T = TypeVar("T")
 

@@ -8,17 +8,16 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Any
 
+from topologies.docker.engine.engine_state import EngineState, joined, stack_of
+from topologies.docker.images.image_facts import ImageFacts
+from topologies.docker.images.image_recipes import KIND_LABEL
+from topologies.docker.images.module_commands import read_uncategorised
+from topologies.docker.images.node_images import Candidate, candidates_of, obtain, obtain_first
+from topologies.docker.images.provide import to_stderr
+from topologies.docker.volumes.volume_files import parse_identity, read_files
 from topologies.errors import InvalidInput
-from topologies.hosts.engine_state import EngineState, joined, stack_of
-from topologies.hosts.images.image_facts import ImageFacts
-from topologies.hosts.images.image_recipes import KIND_LABEL
-from topologies.hosts.images.module_commands import read_uncategorised
-from topologies.hosts.images.node_images import Candidate, candidates_of, obtain, obtain_first
-from topologies.hosts.images.provide import to_stderr
-from topologies.hosts.volume_files import parse_identity, read_files
-from topologies.next_steps import Remedy, advised
 from topologies.plan.nodes import LABEL_PREFIX, MODULES_LABEL
-from topologies.progress import Report
+from topologies.remedies import Remedy, advised
 from topologies.spec.engine_candidates import BUILT_REPOSITORY, built_image, candidate_releases, official_image
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, Release, release, version_key, version_notes
 from topologies.spec.field_paths import listed
@@ -26,6 +25,7 @@ from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import search_notes
 from topologies.stack.consent import has_consent
+from topologies.util.progress import Report
 
 
 @dataclass(frozen=True)

@@ -24,13 +24,13 @@ from urllib.parse import unquote
 from docker.errors import APIError
 from docker.models.containers import Container
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container_description import ROOT, ContainerDescription, api_config
+from topologies.docker.images.debian_archive import DOWNLOADS_AT_ONCE, download, download_index, find_archive
+from topologies.docker.images.debian_root import write_root
+from topologies.docker.images.downloads import proxy_variables, without_logins
+from topologies.docker.images.image_recipes import KIND_LABEL, SUITE_PYTHON, Recipe
 from topologies.errors import Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container_description import ROOT, ContainerDescription, api_config
-from topologies.hosts.images.debian_archive import DOWNLOADS_AT_ONCE, download, download_index, find_archive
-from topologies.hosts.images.debian_root import write_root
-from topologies.hosts.images.downloads import proxy_variables, without_logins
-from topologies.hosts.images.image_recipes import KIND_LABEL, SUITE_PYTHON, Recipe
 from topologies.spec.engine_versions import Release
 
 SCRIPT = Path(__file__).with_name("image_build.sh")

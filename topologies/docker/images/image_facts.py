@@ -7,9 +7,9 @@ from typing import Any
 
 from docker.errors import APIError
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, ContainerFailed, run_container
 from topologies.errors import InvalidInput
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, ContainerFailed, run_container
 from topologies.paths import cache_folder
 from topologies.spec.engine_versions import EngineName, Release, release
 

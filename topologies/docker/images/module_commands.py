@@ -8,12 +8,12 @@ import shlex
 from collections.abc import Sequence
 from typing import Any
 
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, ContainerFailed, run_container
-from topologies.hosts.images.image_facts import NO_STACK, PURPOSE
-from topologies.modules.known import Uncategorised, load_arguments
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, ContainerFailed, run_container
+from topologies.docker.images.image_facts import NO_STACK, PURPOSE
 from topologies.paths import cache_folder
-from topologies.progress import Report
+from topologies.spec.modules.known import Uncategorised, load_arguments
+from topologies.util.progress import Report
 
 QUESTION = """
 cd /tmp

@@ -3,15 +3,15 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from topologies.docker.images.downloads import carry_over, is_temporary, is_unanswered
+from topologies.docker.images.image_facts import ImageFacts, read_facts
+from topologies.docker.images.provide import provide_image, provide_on_hosts, to_stderr
 from topologies.errors import InvalidInput, Unreachable
-from topologies.hosts.images.downloads import carry_over, is_temporary, is_unanswered
-from topologies.hosts.images.image_facts import ImageFacts, read_facts
-from topologies.hosts.images.provide import provide_image, provide_on_hosts, to_stderr
-from topologies.next_steps import Remedy, advised
-from topologies.progress import Report
+from topologies.remedies import Remedy, advised
 from topologies.spec.engine_candidates import candidate_images, official_image
 from topologies.spec.engine_versions import Release, release, tested_versions, version_key
 from topologies.stack.inventory import Engine
+from topologies.util.progress import Report
 
 Candidate = tuple[Release, str]
 """An image, and the release that it must contain."""

@@ -15,13 +15,13 @@ from docker.errors import APIError, DockerException, NotFound
 from docker.utils import parse_repository_tag
 from urllib3.exceptions import HTTPError
 
+from topologies.docker.engine.docker_client import address_of, docker_client, is_without_engine
+from topologies.docker.images import image_build
+from topologies.docker.images.downloads import carry_over, is_unanswered, with_retries, without_logins
+from topologies.docker.images.image_recipes import BASE_REPOSITORY, Recipe, recipe_of
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import address_of, docker_client, is_without_engine
-from topologies.hosts.images import image_build
-from topologies.hosts.images.downloads import carry_over, is_unanswered, with_retries, without_logins
-from topologies.hosts.images.image_recipes import BASE_REPOSITORY, Recipe, recipe_of
-from topologies.progress import Report
 from topologies.spec.host_names import LOCAL_HOST
+from topologies.util.progress import Report
 
 log = logging.getLogger(__name__)
 

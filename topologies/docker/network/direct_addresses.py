@@ -12,9 +12,9 @@ from typing import Any
 
 from docker.errors import DockerException
 
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.host_network import read_routes
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.host_network import read_routes
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 

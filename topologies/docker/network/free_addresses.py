@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from ipaddress import IPv4Network
 
-from topologies.hosts.engine_state import EngineState, index_of, stack_of
+from topologies.docker.engine.engine_state import EngineState, index_of, stack_of
 from topologies.plan.addresses import Addressing
 from topologies.spec.fields.stack import Spec
 from topologies.spec.ports_and_subnets import (

@@ -14,9 +14,9 @@ from contextlib import contextmanager
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
+from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_client import SSH, address_of, is_local
 from topologies.errors import Unreachable
-from topologies.hosts.docker_cli import docker_command
-from topologies.hosts.docker_client import SSH, address_of, is_local
 
 log = logging.getLogger(__name__)
 

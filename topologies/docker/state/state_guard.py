@@ -7,13 +7,10 @@ from contextlib import suppress
 import docker
 from docker.errors import DockerException
 
+from topologies.docker.engine.docker_client import clients_or_errors
+from topologies.docker.state.state_on_host import StateOnHost
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
-from topologies.hosts.docker_client import clients_or_errors
-from topologies.hosts.state_on_host import StateOnHost
-from topologies.next_steps import Remedy
-from topologies.pulumi_cli.failures import NoPassphrase, NoStack
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.state_file import revealed
+from topologies.remedies import Remedy
 from topologies.security.password_hashes import password_hash
 from topologies.spec.fields.stack import HostSpec
 from topologies.stack.absent_hosts import absent_hosts
@@ -21,6 +18,9 @@ from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.generation import Generation
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE, read_record
 from topologies.stack.program_project import SavedStack
+from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.state_file import revealed
 from topologies.stack.stack import DeployedAccess, Stack
 from topologies.stack.state_copy import StateCopy
 from topologies.stack.state_resources import State, inputs_of, outputs_of, own_resources, resources_in

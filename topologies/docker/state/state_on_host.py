@@ -13,10 +13,10 @@ from typing import Any
 import docker
 from docker.models.containers import Container
 
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, Mount, temporary_container
-from topologies.hosts.copy_to_volume import VOLUME_WRITER, archive
-from topologies.hosts.volume_files import read_from
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Mount, temporary_container
+from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER, archive
+from topologies.docker.volumes.volume_files import read_from
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.stack.state_copy import StateCopy

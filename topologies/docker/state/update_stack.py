@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 
+from topologies.docker.engine.docker_client import clients_or_errors, use_no_certificates
+from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
+from topologies.docker.state.state_guard import StateGuard, require_current_state
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import clients_or_errors, use_no_certificates
-from topologies.hosts.http_proxy import bypass_proxy_for_engine
-from topologies.hosts.state_guard import StateGuard, require_current_state
 from topologies.stack.absent_hosts import excluded, leave_out, resources_on
 from topologies.stack.inventory import Inventory
 from topologies.stack.lock import UPDATE

@@ -11,16 +11,17 @@ from typing import Any
 
 from docker.errors import APIError, DockerException
 
-from topologies.byte_sizes import format_bytes
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ROOT, ContainerDescription, run_container
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.engine_state import NO_LEADER, lacks_leader, managed_swarm
+from topologies.docker.swarm import network_probe
+from topologies.docker.swarm.membership import DOWN, NOT_WITH_SWARM, settings_against_swarm
 from topologies.errors import Undetermined, Unreachable
-from topologies.hosts import network_probe, owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription, run_container
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
-from topologies.hosts.swarm import DOWN, NOT_WITH_SWARM, settings_against_swarm
-from topologies.next_steps import Remedy
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import HostSpec
+from topologies.util.byte_sizes import format_bytes
 
 PURPOSE = "host-check"
 OLDEST_ENGINE = (20, 10)

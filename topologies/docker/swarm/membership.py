@@ -7,13 +7,13 @@ from typing import Any
 
 from docker.errors import APIError
 
+from topologies.docker.engine.docker_client import clients_or_errors
+from topologies.docker.engine.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.hosts.docker_client import clients_or_errors
-from topologies.hosts.engine_state import NO_LEADER, lacks_leader, managed_swarm
-from topologies.next_steps import Advice, Remedy, by_hand
-from topologies.progress import Report
+from topologies.remedies import Advice, Remedy, by_hand
 from topologies.spec.fields.stack import HostSpec
-from topologies.waiting import Wait, wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, wait_until
 
 PORT = 2377
 ADDRESS_POOL = ["10.214.0.0/16"]

@@ -11,10 +11,10 @@ from pathlib import PurePosixPath
 
 from docker.errors import DockerException
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Mount, temporary_container
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, Mount, temporary_container
-from topologies.hosts.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
 
 VOLUME_WRITER = "volume-writer"

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 from typing import Literal, cast, get_args
 
-from topologies.byte_sizes import format_bytes
+from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import ToolkitError
-from topologies.hosts.node_containers import DATA, Containers
 from topologies.stack.inventory import Inventory, NodeEntry
-from topologies.waiting import wait_until
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.waiting import wait_until
 
 Verdict = Literal["lacking", "unknown", "covered", "merged"]
 

@@ -3,9 +3,9 @@
 A node that leaves in order empties its volume. One that was killed, removed by hand or down at that time could not.
 """
 
-from topologies.hosts.copy_to_volume import copy_to_volume
-from topologies.hosts.stack_engines import StackEngines
-from topologies.hosts.volume_files import LEFT, parse_identity, read_files
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.docker.volumes.copy_to_volume import copy_to_volume
+from topologies.docker.volumes.volume_files import LEFT, parse_identity, read_files
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.stack.inventory import Inventory
 

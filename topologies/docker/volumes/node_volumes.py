@@ -8,12 +8,12 @@ from typing import Any
 
 from docker.errors import DockerException, NotFound
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Mount, run_container
+from topologies.docker.containers.node_containers import DATA, WAITS_FOR_A_PERSON, run_script
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import ToolkitError
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, Mount, run_container
-from topologies.hosts.node_containers import DATA, WAITS_FOR_A_PERSON, run_script
-from topologies.hosts.stack_engines import StackEngines
-from topologies.hosts.volume_files import VOLUME_READER
 from topologies.stack.inventory import Inventory, NodeEntry
 
 DOCKER_SECONDS = 5

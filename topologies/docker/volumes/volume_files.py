@@ -10,10 +10,10 @@ import docker
 from docker.errors import NotFound
 from docker.models.containers import Container
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Mount, temporary_container
+from topologies.docker.engine.engine_state import EngineState, FoundVolume, stack_of
 from topologies.errors import Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, Mount, temporary_container
-from topologies.hosts.engine_state import EngineState, FoundVolume, stack_of
 from topologies.plan.config_files import CONFIG, DATA
 from topologies.plan.nodes import LABEL_PREFIX, Plan
 

@@ -8,12 +8,12 @@ from typing import Any, TypeVar
 from docker.errors import APIError, NotFound
 from docker.models.containers import Container
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ROOT, ContainerDescription
+from topologies.docker.containers.node_containers import TRIES, run_script
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription
-from topologies.hosts.node_containers import TRIES, run_script
-from topologies.hosts.stack_engines import StackEngines
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
 
 T = TypeVar("T")

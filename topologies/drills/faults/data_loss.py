@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from typing import Any, ClassVar
 
 from topologies.backup.restore.digest_check import not_compared
-from topologies.byte_sizes import format_bytes
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.process import ensure_all_running
 from topologies.drills.faults.repository_damage import RepositoryDamage
-from topologies.plural import plural
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.stack.stack import Stack, origin_of
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
 
 SCRIPT_SECONDS = 900.0
 LAST_LINES = 6

@@ -8,15 +8,15 @@ from typing import Any, ClassVar
 import redis
 from docker.errors import DockerException
 
-from topologies.byte_sizes import format_bytes
+from topologies.docker.containers.container import ContainerFailed, Mount, run_container
 from topologies.drills.faults import disk_agent
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
-from topologies.hosts.container import ContainerFailed, Mount, run_container
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.util.byte_sizes import format_bytes
 
 AGENT = Path(disk_agent.__file__)
 NOTICE_SECONDS = 10.0

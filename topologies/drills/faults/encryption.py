@@ -4,11 +4,11 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar
 
+from topologies.docker.state.update_stack import update_stack
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.rotation import RenewLogins, access_after
-from topologies.hosts.update_stack import update_stack
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import endpoint, plain_endpoint
 from topologies.stack.inventory import Access, NodeEntry

@@ -7,7 +7,7 @@ from typing import ClassVar
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 POLL_SECONDS = 0.02
 EVIDENCE_SECONDS = 5.0

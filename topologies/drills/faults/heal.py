@@ -1,5 +1,6 @@
 """Undoes whatever drills left in a stack, without knowing what they did: after Ctrl-C, after kill -9, from another machine."""
 
+from topologies.docker.containers import owned_objects
 from topologies.drills import lock, twin
 from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.faults.endpoints import endpoints_as_nodes
@@ -7,13 +8,12 @@ from topologies.drills.faults.network import remove_rules
 from topologies.drills.faults.node_loss import create_missing_nodes
 from topologies.drills.faults.process import ensure_all_running, ensure_running, restart_hung_server, resume_server
 from topologies.drills.steady_state import find_problem
-from topologies.health.observation import Observation, observe
-from topologies.hosts import owned_objects
+from topologies.health.observing.observation import Observation, observe
 from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import DRILL
 from topologies.stack.stack import locks_of
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 POLL_SECONDS = 0.5
 

@@ -9,8 +9,8 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.rotation import access_after
 from topologies.errors import ExitCode
-from topologies.pulumi_cli.terminal import run_visibly
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.pulumi_cli.terminal import run_visibly
 from topologies.stack.stack import origin_of
 
 

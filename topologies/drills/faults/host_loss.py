@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import KillAndKeepDown
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
 from topologies.stack.inventory import NodeEntry
-from topologies.waiting import retry
+from topologies.util.waiting import retry
 
 SWITCH_SECONDS = 60.0
 BOOT_SECONDS = 300.0

@@ -3,20 +3,20 @@
 from collections.abc import Sequence
 from typing import ClassVar
 
+from topologies.docker.containers.node_containers import uptime_seconds
+from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.host_loss import BOOT_SECONDS, POLL_SECONDS, SWITCH_SECONDS, LoseHost, PowerSwitch
 from topologies.drills.faults.process import Stop
 from topologies.errors import Unreachable
-from topologies.health.guarantees import host_loss_problems
-from topologies.health.observation import observe
-from topologies.health.problems import shape_problems
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_containers import uptime_seconds
-from topologies.progress import Report
+from topologies.health.diagnosing.guarantees import host_loss_problems
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import observe
 from topologies.spreader.steadiness import FLAP_SECONDS
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import Wait, retry
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, retry
 
 SPREAD_SECONDS = 30.0
 """Time for the switchovers, after `healing.steady_seconds`."""

@@ -10,11 +10,11 @@ from typing import ClassVar, Literal
 
 from docker.errors import APIError
 
+from topologies.docker.containers.container import TEMPORARY, remove_container, start_container
+from topologies.docker.containers.node_containers import TRIES, run_script
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.hosts.container import TEMPORARY, remove_container, start_container
-from topologies.hosts.node_containers import TRIES, run_script
 from topologies.stack.inventory import NodeEntry
 
 CHAIN_IN, CHAIN_OUT = "REDIS-DRILL-IN", "REDIS-DRILL-OUT"

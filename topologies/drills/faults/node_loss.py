@@ -7,12 +7,12 @@ from typing import ClassVar
 from docker.errors import APIError, NotFound
 
 from topologies.backup.docker_objects import agent_container
+from topologies.docker.state.update_stack import update_stack
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running
-from topologies.hosts.update_stack import update_stack
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import origin_of
 

@@ -6,15 +6,15 @@ from typing import ClassVar
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.health.observation import look
-from topologies.health.slots import ClusterSlots, cluster_slots
-from topologies.plural import plural
-from topologies.reshard.move_slots import MoveResult, abort, carry_out
-from topologies.reshard.proposal import Unfinished, propose
+from topologies.health.observing.observation import look
+from topologies.health.observing.slots import ClusterSlots, cluster_slots
+from topologies.operations.reshard.move_slots import MoveResult, abort, carry_out
+from topologies.operations.reshard.proposal import Unfinished, propose
+from topologies.operations.switchover import Switched, switchover
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import format_slots, ranges_of
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.switchover import Switched, switchover
+from topologies.util.plural import plural
 
 
 class Switchover(Fault):

@@ -6,10 +6,10 @@ from typing import ClassVar
 
 from docker.errors import APIError
 
+from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.hosts.node_containers import uptime_seconds
 from topologies.spec.default_objectives import failover_bound_seconds
 from topologies.stack.inventory import NodeEntry
 

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import ClassVar
 
+from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.process import RESTART_DELAY_SECONDS, START_SECONDS, Kill
-from topologies.hosts.node_containers import uptime_seconds
 from topologies.plan.config_files import DATA
 from topologies.servers.elections import has_recent_election
 from topologies.servers.node_connections import Fleet

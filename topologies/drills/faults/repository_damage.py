@@ -6,10 +6,10 @@ from pathlib import Path
 from docker.errors import DockerException
 
 from topologies.backup.docker_objects import HOME, LOCAL, home_volume, repository_mount
+from topologies.docker.containers.container import ContainerFailed, Mount, run_container
 from topologies.drills.faults import repository_damage_agent
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.hosts.container import ContainerFailed, Mount, run_container
 
 AGENT = Path(repository_damage_agent.__file__)
 

@@ -4,16 +4,16 @@ import time
 from collections.abc import Callable, Sequence
 from typing import ClassVar
 
-from topologies.converge.restart import restart_in_place
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
-from topologies.plural import plural
-from topologies.progress import Report
+from topologies.operations.converge.restart import restart_in_place
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import wait_until
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.waiting import wait_until
 
 HEALTHY_SECONDS = 60.0
 

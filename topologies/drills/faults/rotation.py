@@ -10,10 +10,9 @@ from topologies.drills import steady_state
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.health.observation import observe
-from topologies.next_steps import Remedy
-from topologies.progress import Report
-from topologies.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
+from topologies.health.observing.observation import observe
+from topologies.operations.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, endpoint
 from topologies.servers.probe_login import accepts_login
 from topologies.servers.replies import info_fields, text
@@ -22,6 +21,7 @@ from topologies.spec.durations import seconds_of
 from topologies.spec.user_names import APPLICATION_USER
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.stack.stack import Stack, origin_of
+from topologies.util.progress import Report
 
 SHARE_OF_GRACE = 0.7
 """In this part of the grace period all clients change to the new password or authority, each at a random moment."""

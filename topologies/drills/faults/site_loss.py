@@ -4,24 +4,24 @@ import time
 from collections.abc import Sequence
 from typing import ClassVar
 
-from topologies.converge.actions import Action
-from topologies.converge.standby_links import await_links
-from topologies.converge.standby_roles import MARK, SAVE_ROLE, send, stop_watching
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import START_SECONDS, KillAndKeepDown, ensure_all_running
 from topologies.errors import ToolkitError
-from topologies.health.observation import observe
-from topologies.health.problems import find_problems
-from topologies.next_steps import Remedy
-from topologies.progress import Report
-from topologies.promotion import prepare_to_follow, promote, promote_by_force
+from topologies.health.diagnosing.problems import find_problems
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.actions import Action
+from topologies.operations.converge.standby_links import await_links
+from topologies.operations.converge.standby_roles import MARK, SAVE_ROLE, send, stop_watching
+from topologies.operations.promotion import prepare_to_follow, promote, promote_by_force
+from topologies.operations.standby.site import Site, other_site
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
-from topologies.standby.site import Site, other_site
+from topologies.util.progress import Report
 
 
 class LoseSite(KillAndKeepDown):

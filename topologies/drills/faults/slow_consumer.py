@@ -7,7 +7,6 @@ from typing import Any, ClassVar
 
 import redis
 
-from topologies.byte_sizes import format_bytes
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.process import ensure_all_running
@@ -16,6 +15,7 @@ from topologies.drills.load.launcher import SLOW_CONSUMERS, ClientProcess, start
 from topologies.drills.load.slow_consumer import CLIENT_NAME
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access, NodeEntry
+from topologies.util.byte_sizes import format_bytes
 
 EFFECT_SECONDS = 20.0
 UNLIMITED_BYTES = 1 << 30

@@ -9,7 +9,7 @@ from topologies.drills.events import Fault, Lane, Operation, Record
 from topologies.drills.judge.checker import HistoryQuality
 from topologies.drills.judge.lost_writes import WriteLedger
 from topologies.drills.judge.verdict import EXAMPLES, SECOND, Check, Verdict
-from topologies.plural import plural
+from topologies.util.plural import plural
 
 
 def seconds_of_writes(lost: Collection[int], refused: Collection[int], kept: Collection[int] = ()) -> float:

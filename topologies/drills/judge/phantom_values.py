@@ -5,7 +5,7 @@ from itertools import islice
 from topologies.drills.judge.checker import HistoryQuality
 from topologies.drills.judge.lost_writes import WriteLedger
 from topologies.drills.judge.verdict import EXAMPLES, Check, Verdict
-from topologies.plural import plural
+from topologies.util.plural import plural
 
 
 def check_phantom_values(ledger: WriteLedger, quality: HistoryQuality) -> Check:

@@ -7,7 +7,7 @@ from itertools import combinations
 from topologies.drills.events import Lane, Operation, Record
 from topologies.drills.judge.outages import WriteTimes
 from topologies.drills.judge.verdict import SECOND, Check, Verdict
-from topologies.plural import plural
+from topologies.util.plural import plural
 
 IDLE_NS = SECOND
 """A node counts as active between two acknowledged writes that are at most this far apart."""

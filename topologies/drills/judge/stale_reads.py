@@ -5,7 +5,7 @@ from typing import NamedTuple
 from topologies.drills.events import Fault, Operation, Record, Role
 from topologies.drills.judge.checker import SinglePassChecker
 from topologies.drills.judge.verdict import EXAMPLES, SECOND, Check, Verdict
-from topologies.plural import plural
+from topologies.util.plural import plural
 
 ROLE_DELAY = int(0.5 * SECOND)
 """A role change is recorded at most this long after it happened: the watcher's period and its time-out.

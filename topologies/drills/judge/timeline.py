@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
-from topologies import histogram
 from topologies.drills.events import Client, Fault, Lane, Operation, Phase, Record, Role, Shed
 from topologies.drills.judge.lost_writes import WriteLedger
 from topologies.drills.judge.unavailability import MAIN, Place
 from topologies.drills.judge.verdict import SECOND
+from topologies.util import histogram
 
 MAX_CELLS = 480
 FIRST_WIDTH = 25_000_000

@@ -32,7 +32,7 @@ from topologies.drills.load.heartbeat import Heartbeat
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.requests import track_requests
 from topologies.servers.connect import connect_as_application
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 FLUSH_SECONDS = 0.1
 """A line waits at most this long before it leaves the process."""

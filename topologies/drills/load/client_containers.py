@@ -2,10 +2,10 @@
 
 from dataclasses import dataclass
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ContainerDescription, Mount, run_command
+from topologies.docker.engine.docker_cli import docker_command
 from topologies.drills.faults.containers import HELPER_IMAGE, PURPOSE
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ContainerDescription, Mount, run_command
-from topologies.hosts.docker_cli import docker_command
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.runs import this_run

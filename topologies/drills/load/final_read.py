@@ -10,7 +10,7 @@ from topologies.drills.load import connections
 from topologies.drills.load.client_thread import content_of, key_of
 from topologies.drills.load.process_settings import ClientSettings, LaneSettings
 from topologies.drills.load.requests import error_name, last_request
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 TIMEOUT_SECONDS = 2.0
 PAUSE_SECONDS = 0.1

@@ -15,10 +15,10 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, Self
 
+from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.drills.load.client_containers import ClientContainer, StartedContainer
 from topologies.errors import ToolkitError, Unreachable
-from topologies.hosts.container_code import bootstrap, pack
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 READY_SECONDS = 30.0
 CLOCK_ROUNDS = 9

@@ -10,10 +10,10 @@ from topologies.drills.load.client_containers import CUT_OFF
 from topologies.drills.load.process_settings import ClientSettings, DataNode, Discovery, LaneSettings, Mode
 from topologies.drills.workloads.player import WorkloadSettings
 from topologies.errors import UsageError
-from topologies.plural import plural
 from topologies.servers.node_connections import address_remap, endpoint, inside_endpoint
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Access, Inventory
+from topologies.util.plural import plural
 
 KEY_PREFIX = "redis-topologies:drill"
 SYNCS_PER_SECOND, SYNC_MS = 0.4, 3000

@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.images.provide import provide_image
 from topologies.drills.faults.containers import HELPER_IMAGE, PURPOSE, StackContainers
 from topologies.drills.history import HistoryFile
 from topologies.drills.load.client_containers import (
@@ -32,11 +34,9 @@ from topologies.drills.load.launcher import (
 from topologies.drills.load.load_plan import Load, SlotRanges, client_settings, new_connection_settings, workload_settings
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.role_watcher import WatchedNode, WatcherSettings
-from topologies.hosts import owned_objects
-from topologies.hosts.images.provide import provide_image
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 MAIN = "main"
 NAMES = {MAIN: "the load", CUT_OFF: "the load that is cut off"}

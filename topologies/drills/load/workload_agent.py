@@ -23,7 +23,7 @@ from topologies.drills.workloads.player import Instance, Player, WorkloadSetting
 from topologies.drills.workloads.registry import WORKLOADS
 from topologies.recipes.cache_aside import DatabaseUnavailable
 from topologies.servers.connect import connect_as_application
-from topologies.waiting import Wait, retry
+from topologies.util.waiting import Wait, retry
 
 JOIN_SECONDS = 15.0
 RETRY_SECONDS = 0.2

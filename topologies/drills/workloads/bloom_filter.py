@@ -18,9 +18,9 @@ import redis
 from topologies.drills.workloads.judgement import EXAMPLES, SECOND, Facts, Finding, at, limit, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.bloom_filter import BloomFilter
 from topologies.recipes.request import Client
+from topologies.util.plural import plural
 
 FILTERS = 3
 EXPECTED_ROWS = 1_000

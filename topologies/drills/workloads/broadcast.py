@@ -17,9 +17,9 @@ import redis
 from topologies.drills.workloads.judgement import EXAMPLES, SECOND, Facts, Finding, at, lost, measured, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.broadcast import Channel, Message
 from topologies.recipes.request import Client
+from topologies.util.plural import plural
 
 CHANNELS = 3
 PUBLISHER_ONE_IN = 4

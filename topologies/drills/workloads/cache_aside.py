@@ -33,9 +33,9 @@ from topologies.drills.workloads.judgement import (
 )
 from topologies.drills.workloads.player import Instance, Player
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.cache_aside import CacheAside, CachedRow, DatabaseUnavailable, Load
 from topologies.recipes.request import Client
+from topologies.util.plural import plural
 
 ROWS, MISSING_ROWS = 6, 3
 CLOCK_SKEW_SECONDS = (0.0, 1.5, -1.5)

@@ -14,8 +14,8 @@ import redis
 from topologies.drills.workloads.judgement import EXAMPLES, SECOND, Event, Facts, Finding, at, limit, staleness, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.client_side_cache import CachingSentinelPool, ExpiringCache, HotKeys
+from topologies.util.plural import plural
 
 if TYPE_CHECKING:
     from topologies.stack.inventory import Inventory

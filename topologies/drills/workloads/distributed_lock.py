@@ -19,9 +19,9 @@ import redis
 from topologies.drills.workloads.judgement import EXAMPLES, SECOND, Event, Facts, Finding, at, limit, measured, unknown
 from topologies.drills.workloads.player import Crashed, Instance, Player
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.distributed_lock import FencedCounter, FencedLock, Lease, StaleToken
 from topologies.recipes.request import Client
+from topologies.util.plural import plural
 
 LOCKS = 3
 TTL_SECONDS = 1.0

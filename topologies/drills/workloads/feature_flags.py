@@ -13,9 +13,9 @@ import redis
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, limit, measured, staleness, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.feature_flags import FeatureFlags
 from topologies.recipes.request import Client
+from topologies.util.plural import plural
 
 APPLICATIONS = 3
 FLAG = "new-checkout"

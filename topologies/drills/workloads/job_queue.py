@@ -13,10 +13,10 @@ from typing import Any
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, lost, measured, unknown
 from topologies.drills.workloads.player import Crashed, Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.job_queue import Job, JobQueue
 from topologies.recipes.request import Client, as_text
-from topologies.waiting import Wait
+from topologies.util.plural import plural
+from topologies.util.waiting import Wait
 
 QUEUES = 3
 VISIBILITY_SECONDS = 1.0

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, limit, lost, nearest_to_faults, unknown
 from topologies.drills.workloads.player import Instance, Player
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.leaderboard import Leaderboard
 from topologies.recipes.request import Client, NoCommonSlot
+from topologies.util.plural import plural
 
 if TYPE_CHECKING:
     from topologies.stack.inventory import Inventory

@@ -19,9 +19,9 @@ import redis
 from topologies.drills.workloads.judgement import SECOND, Event, Facts, Finding, at, limit, measured, unknown
 from topologies.drills.workloads.player import Crashed, Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.rate_limiter import Decision, FixedWindow, RateLimiter, SlidingWindow, TokenBucket
 from topologies.recipes.request import Client
+from topologies.util.plural import plural
 
 NAMES = 3
 LIMIT, WINDOW_SECONDS = 10, 1

@@ -16,9 +16,9 @@ from typing import Any
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, lost, unknown
 from topologies.drills.workloads.player import Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.request import Client
 from topologies.recipes.session_store import SessionStore
+from topologies.util.plural import plural
 
 IDLE_SECONDS = 300
 MAX_SESSIONS = 12

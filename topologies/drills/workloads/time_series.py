@@ -12,9 +12,9 @@ from typing import Any
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, limit, lost, unknown
 from topologies.drills.workloads.player import FIRST_CUT_OFF, Crashed, Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.request import Client, stream_entries
 from topologies.recipes.time_series import Measurement, TimeSeries
+from topologies.util.plural import plural
 
 MILLISECOND = 1_000_000
 CRASH_CYCLE = 15

@@ -12,9 +12,9 @@ from typing import Any
 from topologies.drills.workloads.judgement import Facts, Finding, limit, lost, nearest_to_faults, unknown
 from topologies.drills.workloads.player import Crashed, Instance, Player
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.request import Client
 from topologies.recipes.unique_visitors import STANDARD_ERROR, UniqueVisitors
+from topologies.util.plural import plural
 
 DAYS = 3
 USERS = 400

@@ -12,10 +12,10 @@ from typing import Any
 from topologies.drills.workloads.judgement import EXAMPLES, Facts, Finding, at, lost, unknown
 from topologies.drills.workloads.player import Crashed, Instance, Player, WorkloadSettings
 from topologies.drills.workloads.workload import Workload
-from topologies.plural import plural
 from topologies.recipes.request import Client
 from topologies.recipes.write_behind import Apply, WriteBehind
-from topologies.waiting import Wait
+from topologies.util.plural import plural
+from topologies.util.waiting import Wait
 
 BUFFERS = 3
 VISIBILITY_SECONDS = 1.0

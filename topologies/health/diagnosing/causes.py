@@ -6,16 +6,12 @@ A finder gets the facts, and the problems that no earlier cause explains. It yie
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from topologies.byte_sizes import MIB, format_bytes
 from topologies.errors import ToolkitError
-from topologies.health import site_causes
-from topologies.health.copies import newest_first
-from topologies.health.facts import PAUSED, Facts
-from topologies.health.guarantees import host_loss_problems
-from topologies.health.lost_shards import continued_restore, loss_of, lost_shards
-from topologies.health.observation import NodeState, closed_reason
-from topologies.health.obstacles import Obstacle
-from topologies.health.preconditions import (
+from topologies.health.diagnosing import site_causes
+from topologies.health.diagnosing.copies import newest_first
+from topologies.health.diagnosing.guarantees import host_loss_problems
+from topologies.health.diagnosing.lost_shards import continued_restore, loss_of, lost_shards
+from topologies.health.diagnosing.preconditions import (
     needs_consent,
     require_primaries,
     require_promoter,
@@ -23,12 +19,16 @@ from topologies.health.preconditions import (
     rival_primaries,
     take_over,
 )
-from topologies.health.problem_types import Found, PlainProblem, Problem, SlotsWithoutPrimary, UnassignedSlots
-from topologies.health.slots import cluster_slots, require_all_slots
-from topologies.next_steps import Advice, Remedy, as_message, by_hand
+from topologies.health.diagnosing.problem_types import Found, PlainProblem, Problem, SlotsWithoutPrimary, UnassignedSlots
+from topologies.health.observing.facts import PAUSED, Facts
+from topologies.health.observing.observation import NodeState, closed_reason
+from topologies.health.observing.obstacles import Obstacle
+from topologies.health.observing.slots import cluster_slots, require_all_slots
+from topologies.remedies import Advice, Remedy, as_message, by_hand
 from topologies.servers.capacity import more_memory
 from topologies.servers.closed_for_restore import is_for_migration
 from topologies.servers.node_connections import FREE_PORT
+from topologies.util.byte_sizes import MIB, format_bytes
 
 Finder = Callable[[Facts, Sequence[Problem]], Found]
 

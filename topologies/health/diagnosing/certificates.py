@@ -1,13 +1,13 @@
 """What is wrong with the certificates that nodes show, or will be soon. Pure."""
 
 from collections.abc import Iterable, Iterator
-from datetime import UTC, datetime
 from typing import Literal
 
-from topologies.health.observation import NodeState, Observation
-from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.next_steps import Remedy, advised
+from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.remedies import Remedy, advised
 from topologies.security.certificate_lifetimes import alarm_time
+from topologies.util.dates import day
 
 
 def certificate_problems(observation: Observation) -> Iterator[Problem]:
@@ -39,11 +39,6 @@ def certificate_warnings(observation: Observation) -> Iterator[str]:
 def first_expiry(observation: Observation) -> float | None:
     """When the first certificate of a stack expires; None without TLS."""
     return min((node.certificate.expires for node in observation.nodes if node.certificate), default=None)
-
-
-def day(moment: float) -> str:
-    """A moment for people; certificates of some authorities live for hours."""
-    return datetime.fromtimestamp(moment, UTC).strftime("%Y-%m-%d %H:%M UTC")
 
 
 def _by_day(nodes: Iterable[NodeState], moment: Literal["begins", "expires"]) -> Iterator[tuple[tuple[str, ...], float]]:

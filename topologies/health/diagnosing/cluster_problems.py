@@ -9,9 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
-from topologies.health.copies import newest_first
-from topologies.health.observation import NodeState, Observation
-from topologies.health.problem_types import (
+from topologies.health.diagnosing.copies import newest_first
+from topologies.health.diagnosing.problem_types import (
     PlainProblem,
     Problem,
     SlotsClaimedTwice,
@@ -20,10 +19,11 @@ from topologies.health.problem_types import (
     UnassignedSlots,
     UnfinishedSlotMove,
 )
-from topologies.health.slots import ClusterSlots, HalfMovedSlot, cluster_slots
-from topologies.plural import plural
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.health.observing.slots import ClusterSlots, HalfMovedSlot, cluster_slots
 from topologies.servers.replies import ClusterNode, format_slots, ranges_of, slot_total, slots_in, uncovered
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,6 @@
 """The one ranking of the copies of a shard's data. Pure.
 
-The nodes' scripts choose by the same rules; tests/unit/health/test_copies.py holds both to one table of cases.
+The nodes' scripts choose by the same rules; tests/unit/health/diagnosing/test_copies.py holds both to one table of cases.
 """
 
 import math
@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
-from topologies.health.observation import NodeState
-from topologies.plural import plural
+from topologies.health.observing.observation import NodeState
+from topologies.util.plural import plural
 
 ESTIMATE_BYTES = 1024
 """An offset that is derived from a volume's records may be too high by this much."""

@@ -3,19 +3,20 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from topologies.health.causes import OWN, PRECEDENCE, Rule, can_work
-from topologies.health.certificates import certificate_warnings, day, first_expiry
-from topologies.health.copies import describe_stale
-from topologies.health.facts import PAUSED, Facts
-from topologies.health.hosts import majority_warnings, shared_hosts
-from topologies.health.observation import Observation
-from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.health.problems import WORST_FIRST, find_problems
-from topologies.health.replication_problems import standby_link_problems, url_problems
-from topologies.next_steps import Advice, Message, Remedy, advised, as_message, in_order
-from topologies.plural import plural
+from topologies.health.diagnosing.causes import OWN, PRECEDENCE, Rule, can_work
+from topologies.health.diagnosing.certificates import certificate_warnings, first_expiry
+from topologies.health.diagnosing.copies import describe_stale
+from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts
+from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
+from topologies.health.diagnosing.problems import WORST_FIRST, find_problems
+from topologies.health.diagnosing.replication_problems import standby_link_problems, url_problems
+from topologies.health.observing.facts import PAUSED, Facts
+from topologies.health.observing.observation import Observation
+from topologies.remedies import Advice, Message, Remedy, advised, as_message, in_order
 from topologies.servers.replies import SLOT_COUNT
 from topologies.stack.inventory import Inventory
+from topologies.util.dates import day
+from topologies.util.plural import plural
 
 NEARLY_FULL = 0.9
 """Share of maxmemory from which a node that evicts nothing is worth a warning."""

@@ -5,9 +5,9 @@ A server copies its libraries to its replicas and to nobody else, so a call fail
 
 from dataclasses import dataclass
 
-from topologies.health.observation import Observation
-from topologies.health.problem_types import StackState
-from topologies.health.shards import live_shards
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.shards import live_shards
 from topologies.stack.inventory import Inventory
 
 

@@ -5,15 +5,15 @@ These problems do not keep `up` from restarting nodes, so they are not among the
 
 from collections.abc import Iterator
 
-from topologies.health.hosts import majority_warnings, shared_hosts, voting_primaries
-from topologies.health.observation import Observation, declared_min_replicas
-from topologies.health.problem_types import PlainProblem, Problem
-from topologies.health.shards import live_shards
-from topologies.health.slots import ClusterSlots, cluster_slots
-from topologies.next_steps import as_message
-from topologies.plural import plural
+from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts, voting_primaries
+from topologies.health.diagnosing.problem_types import PlainProblem, Problem
+from topologies.health.observing.observation import Observation, declared_min_replicas
+from topologies.health.observing.shards import live_shards
+from topologies.health.observing.slots import ClusterSlots, cluster_slots
+from topologies.remedies import as_message
 from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 WHY_THREE = "a failover needs the votes of more than half of them, so the loss of one primary would stop the whole cluster"
 

@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from topologies.health.observation import Observation
-from topologies.health.problem_types import PlainProblem
-from topologies.health.shards import live_shards
-from topologies.next_steps import Remedy, advised
+from topologies.health.diagnosing.problem_types import PlainProblem
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.shards import live_shards
+from topologies.remedies import Remedy, advised
 from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
 

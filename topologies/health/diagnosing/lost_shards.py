@@ -1,34 +1,21 @@
-"""Finds shards that have lost every copy of their data, and names the way out.
+"""Finds shards that have lost every copy of their data, and names the way out. Pure.
 
 A node counts as lost only on evidence: its volume no longer exists, or it answers and is blank. A silent node may have its data.
 """
 
-import logging
 from collections.abc import Collection, Sequence
 
-from docker.errors import DockerException
-
-from topologies.errors import Unreachable
-from topologies.health.observation import Observation
-from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.health.shards import LiveShard, live_shards
-from topologies.health.slots import cluster_slots
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_volumes import DOCKER_SECONDS, has_volume
-from topologies.next_steps import Advice, Remedy, by_hand
+from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.shards import LiveShard, live_shards
+from topologies.health.observing.slots import cluster_slots
+from topologies.remedies import Advice, Remedy, by_hand
 from topologies.servers.closed_for_restore import CHECK, FILES, MOMENT, backup_to_come
-from topologies.spec.fields.backup import VOLUME
-from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
-
-BACKUP_HOME = "redis-{stack}-backup"
-"""The volume that the first backup of a stack creates (`backup/docker_objects.py`)."""
-
-log = logging.getLogger(__name__)
 
 
 def lost_shards(observation: Observation, inventory: Inventory, gone: Collection[str] = ()) -> tuple[LiveShard, ...]:
-    """The shards whose nodes are all blank or gone with their volumes, as are those in `gone`. Pure.
+    """The shards whose nodes are all blank or gone with their volumes, as are those in `gone`.
 
     A standby has a copy at the other site, and an emptied shard of a cluster that serves all its slots has lost nothing.
     """
@@ -51,20 +38,8 @@ def lost_shards(observation: Observation, inventory: Inventory, gone: Collection
     return lost if slots.unserved and had_lost_owner and is_certain and not has_heir else ()
 
 
-def may_have_backups(inventory: Inventory) -> bool:
-    """Whether a backup was ever made here, or the spec names a place where one may be. The repository is not read."""
-    settings = inventory.declared.backup
-    if settings.needs_agent or settings.repository != VOLUME:
-        return True
-    try:
-        return has_volume(docker_client(LOCAL_HOST, DOCKER_SECONDS), BACKUP_HOME.format(stack=inventory.stack))
-    except (Unreachable, DockerException, OSError) as error:
-        log.info("whether stack %s has backups is unknown: %s", inventory.stack, error)
-        return True
-
-
 def loss_of(lost: Sequence[LiveShard], inventory: Inventory, has_backups: bool) -> tuple[Problem, tuple[Advice, ...]]:
-    """Describe the loss, with the command that loses least first. Pure."""
+    """Describe the loss, with the command that loses least first."""
     nodes = tuple(name for shard in lost for name in shard.nodes)
     is_whole = len(lost) == len(inventory.shards)
     what = "the stack" if is_whole else " and ".join(f"shard {shard.number}" for shard in lost)

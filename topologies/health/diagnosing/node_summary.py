@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from topologies.health.observation import PLACEHOLDER, NodeState, Observation, lag_bytes
-from topologies.health.replication_problems import lagging_replicas, sentinel_view_problems
-from topologies.health.shards import live_shards
+from topologies.health.diagnosing.replication_problems import lagging_replicas, sentinel_view_problems
+from topologies.health.observing.observation import PLACEHOLDER, NodeState, Observation, lag_bytes
+from topologies.health.observing.shards import live_shards
 from topologies.servers.replies import format_slots, slot_total
 from topologies.stack.inventory import Inventory, NodeEntry
 

@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from itertools import permutations
 
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.copies import newest_first
-from topologies.health.observation import NodeState, Observation
-from topologies.health.problems import shape_problems
-from topologies.health.shards import live_shards
-from topologies.next_steps import Advice, Remedy
-from topologies.plural import plural
+from topologies.health.diagnosing.copies import newest_first
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.health.observing.shards import live_shards
+from topologies.remedies import Advice, Remedy
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 
 def needs_consent(candidates: Sequence[NodeState], inventory: Inventory) -> bool:

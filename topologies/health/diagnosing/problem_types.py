@@ -10,9 +10,9 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Protocol
 
-from topologies.next_steps import Advice
-from topologies.plural import plural
+from topologies.remedies import Advice
 from topologies.servers.replies import format_slots, ranges_of
+from topologies.util.plural import plural
 
 MOST_RANGES = 8
 

@@ -5,20 +5,20 @@
 
 from collections.abc import Iterator
 
-from topologies.health.certificates import certificate_problems
-from topologies.health.cluster_problems import cluster_problems
-from topologies.health.functions import library_differences
-from topologies.health.guarantees import failover_problems
-from topologies.health.hosts import silent_hosts
-from topologies.health.observation import NodeState, Observation, closed_reason
-from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.health.replication_problems import (
+from topologies.health.diagnosing.certificates import certificate_problems
+from topologies.health.diagnosing.cluster_problems import cluster_problems
+from topologies.health.diagnosing.functions import library_differences
+from topologies.health.diagnosing.guarantees import failover_problems
+from topologies.health.diagnosing.hosts import silent_hosts
+from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
+from topologies.health.diagnosing.replication_problems import (
     lagging_replicas,
     replication_problems,
     sentinel_problems,
     standby_link_problems,
     standby_role_problems,
 )
+from topologies.health.observing.observation import NodeState, Observation, closed_reason
 from topologies.stack.inventory import Inventory
 
 WORST_FIRST = (StackState.DOWN, StackState.UNKNOWN, StackState.DEGRADED)

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from topologies.health.observation import NodeState, Observation, SentinelView, declared_min_replicas
-from topologies.health.problem_types import PlainProblem, Problem, StackState
-from topologies.health.shards import live_shards
-from topologies.plural import plural
+from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
+from topologies.health.observing.observation import NodeState, Observation, SentinelView, declared_min_replicas
+from topologies.health.observing.shards import live_shards
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 SILENT_SECONDS = 5
 """A replica acknowledges every second. After this long without that, it does not count as in sync."""

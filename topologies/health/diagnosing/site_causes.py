@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from topologies.errors import ToolkitError
-from topologies.health.facts import Facts
-from topologies.health.observation import Observation
-from topologies.health.preconditions import require_promotable
-from topologies.health.problem_types import Found, PlainProblem, Problem
-from topologies.next_steps import Advice, Message, Remedy, advised, as_message
+from topologies.health.diagnosing.preconditions import require_promotable
+from topologies.health.diagnosing.problem_types import Found, PlainProblem, Problem
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import Observation
+from topologies.remedies import Advice, Message, Remedy, advised, as_message
 
 STANDBY_LINK = "standby_link"
 

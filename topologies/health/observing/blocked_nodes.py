@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError
-from topologies.health.observation import Observation
-from topologies.health.obstacles import Obstacle, drops_connections, obstacle_in
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.obstacles import Obstacle, drops_connections, obstacle_in
 from topologies.servers.node_connections import endpoint
 from topologies.stack.inventory import Inventory, NodeEntry
 

@@ -5,12 +5,12 @@ from collections.abc import Collection, Iterator
 
 from docker.errors import APIError, NotFound
 
+from topologies.docker.containers.container_comparison import declared_container, declared_endpoint, live_container
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.engine.docker_client import docker_client
 from topologies.endpoint.container import MEMORY_MIB
 from topologies.errors import Unreachable
-from topologies.health.drift import Drift
-from topologies.hosts.container_comparison import declared_container, declared_endpoint, live_container
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.drift import Drift
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Inventory, NodeEntry

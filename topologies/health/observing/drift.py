@@ -7,14 +7,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from topologies.errors import ToolkitError
-from topologies.health.certificates import day
-from topologies.health.observation import MIN_REPLICAS, NOBODY_HAS, PRIORITY, NodeState, Observation, look
-from topologies.health.parameters import declared_parameters, differing, expected_parameters, live_values, shown
-from topologies.health.problems import find_problems
-from topologies.next_steps import Advice, Remedy
+from topologies.health.observing.observation import MIN_REPLICAS, NOBODY_HAS, PRIORITY, NodeState, Observation
+from topologies.health.observing.parameters import declared_parameters, differing, expected_parameters, live_values, shown
+from topologies.remedies import Advice, Remedy
 from topologies.servers.declared_users import users_of
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.util.dates import day
 
 SHOWN_DIGITS = 12
 
@@ -77,17 +76,6 @@ def settings_drift(fleet: Fleet, access: Access, observation: Observation) -> tu
     for node in inventory.sentinels:
         found += _sentinel_drift(node, observation, inventory)
     return tuple(found)
-
-
-def describe_drift(access: Access) -> tuple[str, ...]:
-    """Describe each drift in a sentence. If the servers cannot be queried, return that error instead."""
-    try:
-        with Fleet(access) as fleet:
-            observation = look(fleet, access.inventory)
-            problems = (problem.text for problem in find_problems(observation, access.inventory))
-            return (*problems, *map(str, settings_drift(fleet, access, observation)))
-    except ToolkitError as error:
-        return (str(error),)
 
 
 def parameter_drift(node: NodeEntry, declared: Mapping[str, str], live: Mapping[str, str]) -> Iterator[Drift]:

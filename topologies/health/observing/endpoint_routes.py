@@ -2,7 +2,7 @@
 
 import redis
 
-from topologies.health.observation import Observation
+from topologies.health.observing.observation import Observation
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import IDENTITY_PARAMETER, identity
 from topologies.stack.endpoint_entry import EndpointEntry, Purpose

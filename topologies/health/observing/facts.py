@@ -4,14 +4,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from topologies.health.observation import Observation
+from topologies.health.observing.observation import Observation
 from topologies.stack.inventory import Inventory
 
 if TYPE_CHECKING:  # they need Docker's library, which a spreader lacks
-    from topologies.health.blocked_nodes import BlockedNode
-    from topologies.health.drift import Drift
-    from topologies.health.sync_loops import SyncLoop
-    from topologies.hosts.kept_files import KeptFiles
+    from topologies.docker.volumes.kept_files import KeptFiles
+    from topologies.health.observing.blocked_nodes import BlockedNode
+    from topologies.health.observing.drift import Drift
+    from topologies.health.observing.sync_loops import SyncLoop
 
 PAUSED = "paused"
 """Stands for the answer of a primary that holds a write back."""

@@ -9,10 +9,9 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from topologies import real_time as time
 from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
-from topologies.health.parameters import NEVER_SECONDS, SYNC_DELAY
-from topologies.next_steps import Message, Remedy, advised, as_message, by_hand
+from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY
+from topologies.remedies import Message, Remedy, advised, as_message, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
 from topologies.servers.replies import (
@@ -36,9 +35,10 @@ from topologies.servers.replies import (
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate
 from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
+from topologies.util import real_time as time
 
 if TYPE_CHECKING:
-    from topologies.hosts.node_volumes import Volume
+    from topologies.docker.volumes.node_volumes import Volume
 
 OBSERVE_SECONDS = 4.0
 """Timeout for one observation: more than the connect and command timeouts together."""

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
-from topologies.health.observation import ClusterView, Observation
+from topologies.health.observing.observation import ClusterView, Observation
 from topologies.servers.replies import ClusterNode
 from topologies.stack.inventory import Inventory, NodeEntry
 

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.health.observation import ClusterView, Observation
-from topologies.health.shards import LiveShard, live_shards
-from topologies.next_steps import Remedy
+from topologies.health.observing.observation import ClusterView, Observation
+from topologies.health.observing.shards import LiveShard, live_shards
+from topologies.remedies import Remedy
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, ranges_of, slot_total, slots_in, uncovered
 from topologies.stack.inventory import Inventory
 

@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from topologies.byte_sizes import write_bytes
-from topologies.health.observation import Observation, lag_bytes
-from topologies.hosts.node_logs import LogLine, NodeLogs
-from topologies.hosts.stack_engines import StackEngines
-from topologies.next_steps import Advice, Remedy
+from topologies.docker.containers.node_logs import LogLine, NodeLogs
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.health.observing.observation import Observation, lag_bytes
+from topologies.remedies import Advice, Remedy
 from topologies.stack.inventory import Inventory, NodeEntry
+from topologies.util.byte_sizes import write_bytes
 
 LOG_LINES = 500
 MIN_GAP_SECONDS, MAX_GAP_SECONDS = 60, 1800

@@ -1,0 +1,1 @@
+"""What `up` does to running servers, until they form the declared topology."""

@@ -8,13 +8,13 @@ node with the value noted there (docs/decisions/parameters-and-drift.md).
 
 import time
 
-from topologies.converge.data_files import await_idle, await_rewritten, save_snapshot
+from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed
-from topologies.health.parameters import live_values
-from topologies.hosts.node_containers import DATA, Containers
-from topologies.progress import Report
+from topologies.health.observing.parameters import live_values
+from topologies.operations.converge.data_files import await_idle, await_rewritten, save_snapshot
 from topologies.servers.node_connections import Fleet, Link
 from topologies.stack.inventory import Inventory
+from topologies.util.progress import Report
 
 APPEND_ONLY = "appendonly"
 SET_LOG_ASIDE = (

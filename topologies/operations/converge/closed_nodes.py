@@ -13,18 +13,18 @@ from typing import Any, TypeVar
 
 from docker.errors import DockerException
 
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.observation import Observation, closed_reason, observe
-from topologies.health.parameters import declared_limits
-from topologies.hosts import owned_objects
-from topologies.hosts.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.observation import Observation, closed_reason, observe
+from topologies.health.observing.parameters import declared_limits
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.progress import Report
 from topologies.servers.closed_for_restore import CHECK, FILE, is_for_migration, is_given_up, with_closed_for
 from topologies.servers.declared_users import user_changes, users_for
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Command, Fleet, Link, Refused, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.util.progress import Report
 
 T = TypeVar("T")
 

@@ -15,14 +15,14 @@ from dataclasses import replace
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network
 
-from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.errors import CheckFailed, NotOurs
-from topologies.health.cluster_problems import can_elect, line_problem, view_differences
-from topologies.health.observation import NodeState, Observation
-from topologies.health.parameters import WITHHOLDING, expected_parameters
-from topologies.health.preconditions import require_successor
-from topologies.health.slots import ClusterSlots, cluster_slots
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing.cluster_problems import can_elect, line_problem, view_differences
+from topologies.health.diagnosing.preconditions import require_successor
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.health.observing.parameters import WITHHOLDING, expected_parameters
+from topologies.health.observing.slots import ClusterSlots, cluster_slots
+from topologies.operations.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
+from topologies.remedies import Remedy
 from topologies.servers.replies import SLOT_COUNT, ClusterNode, Slots, format_slots, normalise, slot_total, uncovered
 from topologies.spec.fields.tls import SECONDS_PER_LINK
 from topologies.stack.inventory import Inventory, NodeEntry

@@ -5,18 +5,18 @@ from typing import Any
 
 from docker.errors import APIError
 
-from topologies.byte_sizes import MIB
-from topologies.converge.restart_order import accepts_loss
-from topologies.converge.wait_until_settled import await_settled
+from topologies.docker.containers.container_comparison import declared_container, live_container
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.containers.revival import Attachment, networks_of, revive
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts.container_comparison import declared_container, live_container
-from topologies.hosts.node_containers import Containers
-from topologies.hosts.revival import Attachment, networks_of, revive
-from topologies.hosts.stack_engines import StackEngines
-from topologies.next_steps import Remedy, joined
-from topologies.progress import Report
+from topologies.operations.converge.restart_order import accepts_loss
+from topologies.operations.converge.wait_until_settled import await_settled
+from topologies.remedies import Remedy, joined
 from topologies.servers.node_connections import Fleet, LoginRefused, Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.util.byte_sizes import MIB
+from topologies.util.progress import Report
 
 CONTINUE = "if grep -qs '^State:.T' /proc/[0-9]*/status; then kill -CONT -1; echo continued; fi"
 """Runs in the container of a node, and so reaches only its processes."""

@@ -6,33 +6,33 @@ Every round decides anew, so an interrupted run is simply run again. Roles that 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
-from topologies import real_time as time
-from topologies.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
-from topologies.converge.closed_nodes import align_replicas
-from topologies.converge.cluster import decide_cluster
-from topologies.converge.encryption import switch_encryption
-from topologies.converge.endpoints import await_endpoints
-from topologies.converge.functions import copy_functions
-from topologies.converge.logins import restore_logins_and_addresses, restore_users
-from topologies.converge.looping_replicas import LoopingReplicas
-from topologies.converge.parameters import settle_parameters
-from topologies.converge.replication import decide_replication
-from topologies.converge.restart_order import is_copying
-from topologies.converge.sentinels import decide_sentinels
-from topologies.converge.silent_nodes import SilentNodes
-from topologies.converge.standby_links import place_nodes, step_down_if_replaced, update_standby
-from topologies.converge.standby_roles import decide_standby
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
-from topologies.health.diagnosis import verdict
-from topologies.health.drift import settings_drift
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.gather import try_writes, with_ages
-from topologies.health.observation import Observation, look
-from topologies.health.problems import shape_problems
-from topologies.next_steps import Remedy, advised, joined
-from topologies.progress import Report
+from topologies.health.observing.drift import settings_drift
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
+from topologies.operations.converge.closed_nodes import align_replicas
+from topologies.operations.converge.cluster import decide_cluster
+from topologies.operations.converge.encryption import switch_encryption
+from topologies.operations.converge.endpoints import await_endpoints
+from topologies.operations.converge.functions import copy_functions
+from topologies.operations.converge.logins import restore_logins_and_addresses, restore_users
+from topologies.operations.converge.looping_replicas import LoopingReplicas
+from topologies.operations.converge.parameters import settle_parameters
+from topologies.operations.converge.replication import decide_replication
+from topologies.operations.converge.restart_order import is_copying
+from topologies.operations.converge.sentinels import decide_sentinels
+from topologies.operations.converge.silent_nodes import SilentNodes
+from topologies.operations.converge.standby_links import place_nodes, step_down_if_replaced, update_standby
+from topologies.operations.converge.standby_roles import decide_standby
+from topologies.remedies import Remedy, advised, joined
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import FREE_PORT, Fleet
 from topologies.stack.inventory import Access, Inventory
+from topologies.util import real_time as time
+from topologies.util.progress import Report
 
 BASE_SECONDS = 60.0
 BUSY_SECONDS = 900.0

@@ -5,13 +5,13 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from topologies.docker.containers.node_containers import Containers, run_script
 from topologies.errors import ToolkitError, Undetermined
-from topologies.health.observation import Observation, look
-from topologies.hosts.node_containers import Containers, run_script
+from topologies.health.observing.observation import Observation, look
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Inventory, NodeEntry
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 WRITE_SECONDS = 900.0
 """Longest time for writing all data of a node once."""

@@ -3,16 +3,16 @@
 The cluster does that to a primary that gives its last slot away, for example through `redis-cli --cluster rebalance`.
 """
 
-from topologies.converge.converge import reach_shape
-from topologies.converge.return_to_shards import return_spare_replicas
 from topologies.errors import CheckFailed
-from topologies.health.observation import Observation, look
-from topologies.health.problems import shape_problems
-from topologies.health.shards import live_shard_of, live_shards
-from topologies.next_steps import Remedy
-from topologies.progress import Report
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.shards import live_shard_of, live_shards
+from topologies.operations.converge.converge import reach_shape
+from topologies.operations.converge.return_to_shards import return_spare_replicas
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
+from topologies.util.progress import Report
 
 
 def dissolved_shards(observation: Observation, inventory: Inventory) -> tuple[int, ...]:

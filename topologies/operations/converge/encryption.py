@@ -7,17 +7,17 @@ each new one is made the new way. Ports that are not declared any more are close
 
 from collections.abc import Callable, Iterable, Mapping
 
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.parameters import live_values
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing.parameters import live_values
 from topologies.plan.config_files import CERTIFICATE_FILE, CONFIG, trusted_certificates
-from topologies.progress import Report
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import Fleet, Link, endpoint, plain_endpoint
 from topologies.servers.replies import Replication, Reply, role
 from topologies.servers.tls_handshake import fingerprint_at
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 LINK_PARAMETERS = ("tls-replication", "tls-cluster")
 """With which protocol a node opens connections to the others."""

@@ -2,16 +2,16 @@
 
 from docker.errors import NotFound
 
+from topologies.docker.containers.revival import OWNER_LABEL, revive
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed
-from topologies.health.endpoint_problems import misrouted_endpoints
-from topologies.health.observation import observe
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.revival import OWNER_LABEL, revive
-from topologies.next_steps import Remedy
-from topologies.progress import Report
+from topologies.health.observing.endpoint_routes import misrouted_endpoints
+from topologies.health.observing.observation import observe
+from topologies.remedies import Remedy
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Access, Inventory
-from topologies.waiting import wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import wait_until
 
 READY_SECONDS = 30.0
 

@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from topologies.health.functions import LibraryDifference, library_differences
-from topologies.health.observation import Observation
-from topologies.progress import Report
+from topologies.health.diagnosing.functions import LibraryDifference, library_differences
+from topologies.health.observing.observation import Observation
 from topologies.servers.key_connection import KeyLink, worked
 from topologies.stack.inventory import Access
+from topologies.util.progress import Report
 
 
 def copy_functions(access: Access, observation: Observation, report: Report) -> list[str]:

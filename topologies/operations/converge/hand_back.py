@@ -1,10 +1,10 @@
 """Returns the role of primary to a node of a plain replication: there, applications know the primary by its address alone."""
 
-from topologies.health.observation import Observation, observe
-from topologies.health.problems import shape_problems
-from topologies.progress import Report
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation, observe
+from topologies.operations.switchover import switchover
 from topologies.stack.inventory import Access, Inventory
-from topologies.switchover import switchover
+from topologies.util.progress import Report
 
 
 def sole_primary(observation: Observation) -> str | None:

@@ -7,11 +7,11 @@ shards.
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
-from topologies.converge.actions import Action, Addresses, Decision, Wait, decision
-from topologies.converge.cluster import shard_primary
-from topologies.health.copies import newest_first
-from topologies.health.observation import ClusterView, NodeState, Observation
-from topologies.health.slots import cluster_slots
+from topologies.health.diagnosing.copies import newest_first
+from topologies.health.observing.observation import ClusterView, NodeState, Observation
+from topologies.health.observing.slots import cluster_slots
+from topologies.operations.converge.actions import Action, Addresses, Decision, Wait, decision
+from topologies.operations.converge.cluster import shard_primary
 from topologies.servers.replies import format_slots, uncovered
 from topologies.stack.inventory import Inventory, NodeEntry
 

@@ -1,15 +1,15 @@
 """Restores what nodes need to find each other and log in: users, the login of replicas, and announced addresses."""
 
+from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.parameters import connection_parameters, differing, live_values
-from topologies.hosts.node_containers import DATA, Containers
-from topologies.progress import Report
+from topologies.health.observing.parameters import connection_parameters, differing, live_values
 from topologies.servers import declared_users
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import items, pairs
 from topologies.spec.user_names import DEFAULT_USER
 from topologies.stack.inventory import Access
-from topologies.waiting import wait_until
+from topologies.util.progress import Report
+from topologies.util.waiting import wait_until
 
 SENTINEL_PASSWORD = "sentinel-pass"  # noqa: S105 - the name of a setting
 START_SCRIPT_SECONDS = 5.0

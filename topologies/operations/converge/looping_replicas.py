@@ -3,14 +3,14 @@
 Parameters are otherwise set only when all replicas are in sync, so a spec that would end the loop could never be applied.
 """
 
-from topologies.health.observation import Observation
-from topologies.health.parameters import differing, expected_parameters, live_values
-from topologies.health.sync_loops import SyncLoop, find_sync_loops
-from topologies.hosts.stack_engines import StackEngines
-from topologies.next_steps import advised
-from topologies.progress import Report
+from topologies.docker.engine.stack_engines import StackEngines
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.parameters import differing, expected_parameters, live_values
+from topologies.health.observing.sync_loops import SyncLoop, find_sync_loops
+from topologies.remedies import advised
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Inventory
+from topologies.util.progress import Report
 
 CHECK_SECONDS = 3.0
 SYNC_PARAMETERS = ("client-output-buffer-limit", "repl-timeout")

@@ -3,19 +3,20 @@
 from collections.abc import Mapping, Sequence
 from itertools import chain
 
-from topologies.converge.converge import reach_shape
 from topologies.errors import CheckFailed
-from topologies.health.lost_shards import loss_of, lost_shards, may_have_backups
-from topologies.health.observation import ClusterView, Observation, look, observe
-from topologies.health.shards import LiveShard
-from topologies.health.slots import cluster_slots
-from topologies.progress import Report
+from topologies.health.diagnosing.lost_shards import loss_of, lost_shards
+from topologies.health.observing.backups import may_have_backups
+from topologies.health.observing.observation import ClusterView, Observation, look, observe
+from topologies.health.observing.shards import LiveShard
+from topologies.health.observing.slots import cluster_slots
+from topologies.operations.converge.converge import reach_shape
+from topologies.operations.standby.site import other_site
 from topologies.servers.key_connection import worked
 from topologies.servers.node_connections import Command, Fleet
 from topologies.servers.replies import Slots, format_slots, ranges_of, slot_total, slots_in
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access, Inventory
-from topologies.standby.site import other_site
+from topologies.util.progress import Report
 
 
 class DataLost(CheckFailed):

@@ -8,16 +8,16 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
-from topologies.byte_sizes import format_bytes
-from topologies.converge.append_only_file import APPEND_ONLY, switch_append_only
-from topologies.converge.restart import restart_in_place
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.observation import Observation
-from topologies.health.parameters import differing, expected_parameters, live_values, shown
-from topologies.progress import Report
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.parameters import differing, expected_parameters, live_values, shown
+from topologies.operations.converge.append_only_file import APPEND_ONLY, switch_append_only
+from topologies.operations.converge.restart import restart_in_place
 from topologies.servers.capacity import TOLERANCE
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry, database_limit
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.progress import Report
 
 T = TypeVar("T")
 

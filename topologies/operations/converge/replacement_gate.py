@@ -7,27 +7,27 @@ as they are (docs/decisions/rolling-replacement.md).
 
 from collections.abc import Sequence
 
-from topologies.converge.actions import Addresses
-from topologies.converge.converge import decide, reach_shape, refuse_strangers
-from topologies.converge.data_files import may_hide_changes, save_changes
-from topologies.converge.encryption import switch_encryption
-from topologies.converge.leaving_nodes import still_members, with_extra_nodes, without_entries
-from topologies.converge.lost_data import settle_lost_data
-from topologies.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop
-from topologies.converge.temporary_replicas import Surge, add_temporary_replicas
-from topologies.converge.wait_until_settled import await_settled
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.node_summary import node_health
-from topologies.health.observation import Observation, look
-from topologies.health.problem_types import StackState
-from topologies.health.problems import shape_problems
-from topologies.hosts.node_containers import Containers
-from topologies.next_steps import Remedy, advised
-from topologies.progress import Report
+from topologies.health.diagnosing.node_summary import node_health
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.converge.actions import Addresses
+from topologies.operations.converge.converge import decide, reach_shape, refuse_strangers
+from topologies.operations.converge.data_files import may_hide_changes, save_changes
+from topologies.operations.converge.encryption import switch_encryption
+from topologies.operations.converge.leaving_nodes import still_members, with_extra_nodes, without_entries
+from topologies.operations.converge.lost_data import settle_lost_data
+from topologies.operations.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop
+from topologies.operations.converge.temporary_replicas import Surge, add_temporary_replicas
+from topologies.operations.converge.wait_until_settled import await_settled
+from topologies.remedies import Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 QUIET_SECONDS = 5.0
 """A wait is reported once, and only if it lasts longer than the usual return of the previous node."""

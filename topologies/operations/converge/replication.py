@@ -1,21 +1,21 @@
 """Decides, outside a cluster, which node is primary and which nodes follow it. Pure.
 
 A promoted replica stays primary, whatever was provisioned. Only nodes without a role get one (those with an empty volume follow a
-placeholder, see `health/observation.py`), and nodes whose primary does not exist any more. Sentinels decide first; what they do
-not settle in time is settled here.
+placeholder, see `health/observing/observation.py`), and nodes whose primary does not exist any more. Sentinels decide first;
+what they do not settle in time is settled here.
 """
 
 from collections.abc import Iterator
 
-from topologies.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.errors import CheckFailed
-from topologies.health.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
-from topologies.health.preconditions import follow, has_nothing_beyond, require_successor, rival_primaries, take_over
-from topologies.health.replication_problems import is_chained
-from topologies.next_steps import advised, joined
-from topologies.plural import plural
+from topologies.health.diagnosing.preconditions import follow, has_nothing_beyond, require_successor, rival_primaries, take_over
+from topologies.health.diagnosing.replication_problems import is_chained
+from topologies.health.observing.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
+from topologies.operations.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
+from topologies.operations.switchover import ORDINARY
+from topologies.remedies import advised, joined
 from topologies.stack.inventory import Inventory
-from topologies.switchover import ORDINARY
+from topologies.util.plural import plural
 
 DEMOTION_SECONDS = 12.0
 """A sentinel waits four publish periods (8 s) and some time before it turns a returned primary into a replica."""

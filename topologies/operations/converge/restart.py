@@ -6,19 +6,19 @@ Each run queries the servers for outdated values, so an interrupted run can simp
 import time
 from collections.abc import Callable, Mapping
 
-from topologies.converge.data_files import save_changes
-from topologies.converge.hand_back import hand_back
-from topologies.converge.restart_order import data_loss, next_to_stop, unsafe_to_stop
-from topologies.converge.wait_until_settled import await_agreement, await_settled
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health.node_summary import node_health
-from topologies.health.observation import Observation
-from topologies.health.shards import live_shard_of
-from topologies.hosts.node_containers import Containers
-from topologies.progress import Report
+from topologies.health.diagnosing.node_summary import node_health
+from topologies.health.observing.observation import Observation
+from topologies.health.observing.shards import live_shard_of
+from topologies.operations.converge.data_files import save_changes
+from topologies.operations.converge.hand_back import hand_back
+from topologies.operations.converge.restart_order import data_loss, next_to_stop, unsafe_to_stop
+from topologies.operations.converge.wait_until_settled import await_agreement, await_settled
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.switchover import switchover
+from topologies.util.progress import Report
 
 
 def restart_in_place(

@@ -2,15 +2,15 @@
 
 from collections.abc import Collection
 
-from topologies.health.node_summary import node_health
-from topologies.health.observation import NodeState, Observation
-from topologies.health.problem_types import StackState
-from topologies.health.problems import shape_problems
-from topologies.health.shards import live_shards
-from topologies.next_steps import Remedy, advised
+from topologies.health.diagnosing.node_summary import node_health
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.health.observing.shards import live_shards
 from topologies.plan.stop_order import stop_order
-from topologies.plural import plural
+from topologies.remedies import Remedy, advised
 from topologies.stack.inventory import Inventory
+from topologies.util.plural import plural
 
 CONSEQUENCES = {
     "unreachable": ("incomplete view", "cluster fail"),

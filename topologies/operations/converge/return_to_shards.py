@@ -4,17 +4,17 @@ The cluster moves replicas to primaries that have lost theirs (`cluster-allow-re
 shard then has too few, and two copies of a shard may share a Docker host.
 """
 
-from topologies.converge.converge import reach_shape
-from topologies.converge.wait_until_settled import await_agreement
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health.observation import Observation, look
-from topologies.health.preconditions import require_working_nodes
-from topologies.health.shards import live_shard_of, live_shards
-from topologies.hosts.node_containers import Containers
-from topologies.progress import Report
+from topologies.health.diagnosing.preconditions import require_working_nodes
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.shards import live_shard_of, live_shards
+from topologies.operations.converge.converge import reach_shape
+from topologies.operations.converge.wait_until_settled import await_agreement
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
-from topologies.switchover import switchover
+from topologies.util.progress import Report
 
 MOST_ROUNDS = 5
 """Replicas return, then own replicas take over from primaries of other shards, which return, too."""

@@ -1,7 +1,7 @@
 """Changes the topology of a running stack: new nodes join, slots move, nodes that leave hand over and are forgotten.
 
 Containers are removed only after all of this has succeeded. Every step looks at the live servers first, so an interrupted change
-is simply run again; moves of slots keep a journal (`topologies/reshard/`).
+is simply run again; moves of slots keep a journal (`topologies/operations/reshard/`).
 """
 
 import time
@@ -9,10 +9,11 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 
-from topologies.byte_sizes import format_bytes
-from topologies.converge.actions import Action, Addresses, act
-from topologies.converge.containers import regain_control, restore_container_settings, revive_nodes
-from topologies.converge.converge import (
+from topologies.errors import CheckFailed, ToolkitError, Unreachable
+from topologies.health.observing.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
+from topologies.operations.converge.actions import Action, Addresses, act
+from topologies.operations.converge.containers import regain_control, restore_container_settings, revive_nodes
+from topologies.operations.converge.converge import (
     Check,
     ConvergeResult,
     accept_any,
@@ -21,7 +22,7 @@ from topologies.converge.converge import (
     reach_shape,
     refuse_strangers,
 )
-from topologies.converge.leaving_nodes import (
+from topologies.operations.converge.leaving_nodes import (
     Change,
     Departure,
     already_forgotten,
@@ -32,29 +33,28 @@ from topologies.converge.leaving_nodes import (
     with_extra_nodes,
     without_slots,
 )
-from topologies.converge.logins import restore_logins_and_addresses
-from topologies.converge.lost_data import DataLost, refuse_lost_data, start_empty
-from topologies.converge.parameters import apply_parameters
-from topologies.converge.restart import restart_in_place
-from topologies.converge.silent_nodes import SilentNodes
-from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
-from topologies.next_steps import Remedy
-from topologies.plural import plural
-from topologies.progress import Report
-from topologies.reshard.description import consequences, headline, move_lines, outcome
-from topologies.reshard.key_mover import Progress
-from topologies.reshard.module_state import RESTART_REASON, without_rule_dumps
-from topologies.reshard.move_slots import abort, carry_out
-from topologies.reshard.proposal import Proposal, Unfinished, propose
+from topologies.operations.converge.logins import restore_logins_and_addresses
+from topologies.operations.converge.lost_data import DataLost, refuse_lost_data, start_empty
+from topologies.operations.converge.parameters import apply_parameters
+from topologies.operations.converge.restart import restart_in_place
+from topologies.operations.converge.silent_nodes import SilentNodes
+from topologies.operations.reshard.description import consequences, headline, move_lines, outcome
+from topologies.operations.reshard.key_mover import Progress
+from topologies.operations.reshard.module_state import RESTART_REASON, without_rule_dumps
+from topologies.operations.reshard.move_slots import abort, carry_out
+from topologies.operations.reshard.proposal import Proposal, Unfinished, propose
+from topologies.operations.switchover import switchover
+from topologies.remedies import Remedy
 from topologies.servers.hidden_keys import await_trim
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
 from topologies.servers.timeouts import LEAVING_TIMEOUTS
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.switchover import switchover
-from topologies.waiting import Wait
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 ROUNDS = 5
 """Each round of handing over and moving slots leaves less to do, unless nodes fail in between."""

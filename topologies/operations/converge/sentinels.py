@@ -4,9 +4,9 @@ A sentinel writes its own file, so it gets its settings by commands. It learns t
 it reads the list of replicas at once then, and later only every 10 s.
 """
 
-from topologies.converge.actions import Action, Addresses, Decision, Overdue, PasswordOf, Wait, Word, decision
-from topologies.health.observation import NodeState, Observation, SentinelView
-from topologies.health.replication_problems import sentinel_view_problems
+from topologies.health.diagnosing.replication_problems import sentinel_view_problems
+from topologies.health.observing.observation import NodeState, Observation, SentinelView
+from topologies.operations.converge.actions import Action, Addresses, Decision, Overdue, PasswordOf, Wait, Word, decision
 from topologies.stack.inventory import Inventory, NodeEntry, SentinelSettings
 
 PARALLEL_SYNCS = 1

@@ -6,12 +6,12 @@ the topology there would not know of it.
 
 from collections.abc import Sequence
 
-from topologies.converge.restart import restart_in_place
-from topologies.progress import Report
+from topologies.operations.converge.restart import restart_in_place
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import cluster_shards
 from topologies.spec.engine_versions import release
 from topologies.stack.inventory import Access
+from topologies.util.progress import Report
 
 
 def complete_shard_lists(access: Access, former_versions: Sequence[str], report: Report) -> None:

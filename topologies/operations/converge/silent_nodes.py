@@ -8,12 +8,12 @@ cluster has marked as failed and that own no slots.
 
 from collections.abc import Callable, Collection
 
-from topologies import real_time as time
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError
-from topologies.health.observation import Observation
-from topologies.hosts.node_containers import Containers
-from topologies.progress import Report
+from topologies.health.observing.observation import Observation
 from topologies.stack.inventory import Inventory
+from topologies.util import real_time as time
+from topologies.util.progress import Report
 
 STARTING_SECONDS = 1.0
 """A node that is silent for less than this has probably just been started."""

@@ -4,16 +4,16 @@ They gather on the hosts that have never failed, because a node that comes back 
 most of them would leave no majority for a failover.
 """
 
-from topologies.converge.wait_until_settled import await_agreement
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health.observation import observe
-from topologies.health.preconditions import require_working_nodes
-from topologies.hosts.node_containers import Containers
-from topologies.primary_spread import uneven_primaries
-from topologies.progress import Report
+from topologies.health.diagnosing.preconditions import require_working_nodes
+from topologies.health.observing.observation import observe
+from topologies.operations.converge.wait_until_settled import await_agreement
+from topologies.operations.primary_spread import uneven_primaries
+from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
-from topologies.switchover import switchover
+from topologies.util.progress import Report
 
 
 def spread_primaries(access: Access, report: Report = print) -> int:

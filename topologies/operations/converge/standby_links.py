@@ -4,29 +4,29 @@ import logging
 from collections.abc import Collection
 from pathlib import Path
 
-from topologies.converge.replication import decide_replication
-from topologies.converge.restart_order import is_copying
-from topologies.converge.silent_nodes import SilentNodes
-from topologies.converge.standby_roles import demote, is_blank, out_of_standby, send
-from topologies.converge.wait_until_settled import COPY_SECONDS
+from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
-from topologies.health.observation import PLACEHOLDER, Observation, look, observe
-from topologies.health.site_causes import refusal_to_follow
-from topologies.hosts.node_containers import DATA, Containers
-from topologies.next_steps import Remedy
-from topologies.plural import plural
-from topologies.progress import Report
+from topologies.health.diagnosing.site_causes import refusal_to_follow
+from topologies.health.observing.observation import PLACEHOLDER, Observation, look, observe
+from topologies.operations.converge.replication import decide_replication
+from topologies.operations.converge.restart_order import is_copying
+from topologies.operations.converge.silent_nodes import SilentNodes
+from topologies.operations.converge.standby_roles import demote, is_blank, out_of_standby, send
+from topologies.operations.converge.wait_until_settled import COPY_SECONDS
+from topologies.operations.standby.compatibility import require_compatible, require_fits_server
+from topologies.operations.standby.record import recorded_site
+from topologies.operations.standby.site import Site, answering, foreign_source, other_site
+from topologies.operations.standby.source import Source, read_source
+from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of, compare_sites
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access, Inventory
-from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.record import recorded_site
-from topologies.standby.site import Site, answering, foreign_source, other_site
-from topologies.standby.source import Source, read_source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of, compare_sites
-from topologies.waiting import Wait, wait_until
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait, wait_until
 
 LINK_SECONDS = 30.0
 POLL_SECONDS = 0.5

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable
 
-from topologies.converge.actions import Action, Decision, PasswordOf, Wait, Word, act, decision
 from topologies.errors import CheckFailed
-from topologies.health.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
+from topologies.health.observing.observation import PLACEHOLDER, PRIORITY, NodeState, Observation
+from topologies.operations.converge.actions import Action, Decision, PasswordOf, Wait, Word, act, decision
+from topologies.operations.switchover import BARRED, ORDINARY
 from topologies.plan.config_files import trusted_certificates
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access, Inventory
-from topologies.switchover import BARRED, ORDINARY
 
 MARK = ("CONFIG", "SET", "replica-announced", "no", PRIORITY, BARRED, "masteruser", "nobody")
 """These settings distinguish the nodes of a standby from other replicas."""

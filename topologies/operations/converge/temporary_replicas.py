@@ -8,19 +8,19 @@ removes them like nodes that leave the stack, also those of an interrupted `up`.
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
-from topologies.converge.actions import Addresses
-from topologies.converge.converge import reach_shape
-from topologies.converge.encryption import switch_encryption
-from topologies.converge.leaving_nodes import Change, with_extra_nodes
-from topologies.converge.wait_until_settled import await_settled
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.volumes.volume_files import is_primary
 from topologies.errors import CheckFailed
-from topologies.health.observation import Observation
-from topologies.hosts.node_containers import Containers
-from topologies.hosts.volume_files import is_primary
+from topologies.health.observing.observation import Observation
+from topologies.operations.converge.actions import Addresses
+from topologies.operations.converge.converge import reach_shape
+from topologies.operations.converge.encryption import switch_encryption
+from topologies.operations.converge.leaving_nodes import Change, with_extra_nodes
+from topologies.operations.converge.wait_until_settled import await_settled
 from topologies.plan.nodes import TEMPORARY_REPLICA
-from topologies.progress import Report
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.util.progress import Report
 
 LAST_CHOICE = 110
 """Their `replica-priority`: a sentinel promotes one of the others (100) as long as there is one."""

@@ -2,15 +2,15 @@
 
 from collections.abc import Callable
 
-from topologies.converge.looping_replicas import LoopingReplicas
-from topologies.converge.restart_order import is_copying
-from topologies.converge.silent_nodes import SilentNodes
-from topologies.health.observation import Observation, look
-from topologies.health.problems import shape_problems
-from topologies.hosts.node_containers import Containers
-from topologies.progress import Report
+from topologies.docker.containers.node_containers import Containers
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.converge.looping_replicas import LoopingReplicas
+from topologies.operations.converge.restart_order import is_copying
+from topologies.operations.converge.silent_nodes import SilentNodes
 from topologies.servers.node_connections import Fleet
-from topologies.waiting import Wait
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 PATIENCE_SECONDS = 120.0
 """Time for a restarted node to answer, and for all to agree again."""

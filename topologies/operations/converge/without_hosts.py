@@ -3,15 +3,15 @@
 import time
 from collections.abc import Collection
 
-from topologies.converge.converge import ConvergeResult, reach_shape
-from topologies.converge.logins import restore_logins_and_addresses
-from topologies.converge.parameters import apply_parameters, databases_problem, describe_changes, memory_problem
 from topologies.errors import CheckFailed
-from topologies.health.observation import look
-from topologies.health.problems import find_problems
-from topologies.progress import Report
+from topologies.health.diagnosing.problems import find_problems
+from topologies.health.observing.observation import look
+from topologies.operations.converge.converge import ConvergeResult, reach_shape
+from topologies.operations.converge.logins import restore_logins_and_addresses
+from topologies.operations.converge.parameters import apply_parameters, databases_problem, describe_changes, memory_problem
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access
+from topologies.util.progress import Report
 
 
 def converge_without(access: Access, absent: Collection[str], report: Report = print) -> ConvergeResult:

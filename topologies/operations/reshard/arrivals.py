@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from redis.crc import key_slot
 
 from topologies.errors import Undetermined
-from topologies.health.slots import ClusterSlots
-from topologies.plural import plural
-from topologies.reshard.keys_in_flight import recover_from_files, replication_id_of
-from topologies.reshard.lease import KEY
-from topologies.reshard.slot_contents import slot_sizes
-from topologies.reshard.slot_plan import NOTHING, Move
+from topologies.health.observing.slots import ClusterSlots
+from topologies.operations.reshard.keys_in_flight import recover_from_files, replication_id_of
+from topologies.operations.reshard.lease import KEY
+from topologies.operations.reshard.slot_contents import slot_sizes
+from topologies.operations.reshard.slot_plan import NOTHING, Move
 from topologies.servers.slot_keys import Size
 from topologies.stack.inventory import Access
+from topologies.util.plural import plural
 
 JOURNAL_SLOT = key_slot(KEY.encode())
 

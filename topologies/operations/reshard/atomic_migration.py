@@ -12,14 +12,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from topologies.errors import Undetermined, Unreachable
-from topologies.health.slots import ClusterSlots
-from topologies.next_steps import Remedy
-from topologies.reshard.method import Method
-from topologies.reshard.slot_plan import NOTHING, Move
+from topologies.health.observing.slots import ClusterSlots
+from topologies.operations.reshard.method import Method
+from topologies.operations.reshard.slot_plan import NOTHING, Move
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Command, Fleet, Refused
 from topologies.servers.replies import items, pairs, text
 from topologies.servers.slot_keys import Size
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 POLL_SECONDS = 0.02
 QUIET_SECONDS = 120.0

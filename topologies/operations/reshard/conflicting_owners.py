@@ -3,11 +3,11 @@
 from collections.abc import Collection
 
 from topologies.errors import Unreachable
-from topologies.health.slots import ClusterSlots
-from topologies.reshard.journal import JournalEntry
+from topologies.health.observing.slots import ClusterSlots
+from topologies.operations.reshard.journal import JournalEntry
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 BUMPS = 2
 POLL_SECONDS = 0.05

@@ -3,10 +3,10 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from topologies.byte_sizes import format_bytes
-from topologies.reshard.method import Method
-from topologies.reshard.slot_plan import Move, total
+from topologies.operations.reshard.method import Method
+from topologies.operations.reshard.slot_plan import Move, total
 from topologies.servers.slot_keys import LargeKey, Size
+from topologies.util.byte_sizes import format_bytes
 
 FREE_PART = 0.05
 """This part of a node's memory limit has to stay free: for copies of buffers, and for growth while keys arrive."""

@@ -2,13 +2,13 @@
 
 from collections.abc import Iterator
 
-from topologies.byte_sizes import format_bytes
-from topologies.plural import plural
-from topologies.reshard import large_keys
-from topologies.reshard.cost import arriving_bytes
-from topologies.reshard.move_slots import MoveResult
-from topologies.reshard.proposal import Proposal
-from topologies.reshard.slot_plan import total
+from topologies.operations.reshard import large_keys
+from topologies.operations.reshard.cost import arriving_bytes
+from topologies.operations.reshard.move_slots import MoveResult
+from topologies.operations.reshard.proposal import Proposal
+from topologies.operations.reshard.slot_plan import total
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.plural import plural
 
 METHODS = {
     "keys": "key by key (MIGRATE)",

@@ -19,17 +19,17 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from topologies import real_time as time
 from topologies.errors import Busy, InvalidInput, ToolkitError, Unreachable
-from topologies.health.observation import Observation, look
-from topologies.next_steps import Remedy
-from topologies.reshard.lease import KEY, is_valid
-from topologies.reshard.slot_plan import Move
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.reshard.lease import KEY, is_valid
+from topologies.operations.reshard.slot_plan import Move
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import Reply, Slots, items, ranges_of, slots_in, text
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.runs import is_dead, this_run
-from topologies.waiting import Wait
+from topologies.util import real_time as time
+from topologies.util.waiting import Wait
 
 LEASE_SECONDS = 10.0
 RENEW_SECONDS = 2.0

@@ -14,25 +14,28 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from topologies import real_time as time
-from topologies.byte_sizes import format_bytes
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.problem_types import shorten
-from topologies.health.slots import ClusterSlots
-from topologies.modules.time_series import has_time_series
-from topologies.next_steps import Remedy
-from topologies.progress import Report
-from topologies.reshard.former_migration import forget_former_migration, harmless_slot
-from topologies.reshard.journal import Journal
-from topologies.reshard.keys_in_flight import InFlight, await_replicated, copies_in, gone_from, read_command, replication_id_of
-from topologies.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
-from topologies.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command, take_burst
-from topologies.reshard.module_state import with_whole_families
-from topologies.reshard.slot_groups import GROUP_KEYS, alternate_targets, groups_of
-from topologies.reshard.slot_link import SlotLink
-from topologies.reshard.slot_ownership import assign
-from topologies.reshard.slot_plan import Move
-from topologies.reshard.throttle import ClientWaits, Limits, SourceThrottle, measure_waits, slow_wait, usual_waits
+from topologies.health.diagnosing.problem_types import shorten
+from topologies.health.observing.slots import ClusterSlots
+from topologies.operations.reshard.former_migration import forget_former_migration, harmless_slot
+from topologies.operations.reshard.journal import Journal
+from topologies.operations.reshard.keys_in_flight import (
+    InFlight,
+    await_replicated,
+    copies_in,
+    gone_from,
+    read_command,
+    replication_id_of,
+)
+from topologies.operations.reshard.large_keys import blocking_seconds, describe, needed_node_timeout
+from topologies.operations.reshard.migrate import SILENCE_MS, estimated_seconds, migrate_command, take_burst
+from topologies.operations.reshard.module_state import with_whole_families
+from topologies.operations.reshard.slot_groups import GROUP_KEYS, alternate_targets, groups_of
+from topologies.operations.reshard.slot_link import SlotLink
+from topologies.operations.reshard.slot_ownership import assign
+from topologies.operations.reshard.slot_plan import Move
+from topologies.operations.reshard.throttle import ClientWaits, Limits, SourceThrottle, measure_waits, slow_wait, usual_waits
+from topologies.remedies import Remedy
 from topologies.servers.capacity import more_memory
 from topologies.servers.hidden_keys import count_hidden_keys
 from topologies.servers.key_connection import KeyLink, worked
@@ -40,7 +43,11 @@ from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, info_fields
 from topologies.servers.slot_keys import KeyBatch, LargeKey, Size, count_keys, list_keys
 from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, PROBE_TIMEOUTS, Timeouts
+from topologies.spec.modules.time_series import has_time_series
 from topologies.stack.inventory import Access
+from topologies.util import real_time as time
+from topologies.util.byte_sizes import format_bytes
+from topologies.util.progress import Report
 
 MOVERS_PER_SOURCE = 2
 """Each mover handles one group at a time, which bounds the slots left half moved when a process dies."""

@@ -12,14 +12,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observation import MIN_REPLICAS
-from topologies.health.slots import ClusterSlots
-from topologies.next_steps import Advice, Remedy, advised
+from topologies.health.observing.observation import MIN_REPLICAS
+from topologies.health.observing.slots import ClusterSlots
+from topologies.remedies import Advice, Remedy, advised
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.slot_keys import KeyBatch
 from topologies.stack.inventory import Access
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 COPIED_BYTES = 1_000_000
 """A larger key is not copied, because reading it would block its node a second time. Only its name is kept."""

@@ -7,8 +7,8 @@ would block its node for too long is refused.
 
 from collections.abc import Iterable
 
-from topologies.byte_sizes import format_bytes
 from topologies.servers.slot_keys import LargeKey
+from topologies.util.byte_sizes import format_bytes
 
 STRING_BYTES_PER_SECOND = 100e6
 OTHER_BYTES_PER_SECOND = 20e6

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from typing import Literal
 
 from topologies.errors import ToolkitError
-from topologies.health.observation import MIN_REPLICAS
-from topologies.health.slots import ClusterSlots
+from topologies.health.observing.observation import MIN_REPLICAS
+from topologies.health.observing.slots import ClusterSlots
 from topologies.servers.node_connections import Command, Fleet, Refused
 from topologies.servers.replies import pairs
 from topologies.servers.slot_keys import Size

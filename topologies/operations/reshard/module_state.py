@@ -7,11 +7,11 @@ from itertools import groupby
 
 from redis.crc import key_slot
 
-from topologies.modules import search, time_series
-from topologies.modules.known import loaded_modules, unchecked
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.slot_keys import KeyBatch, used_databases
+from topologies.spec.modules import search, time_series
+from topologies.spec.modules.known import loaded_modules, unchecked
 from topologies.stack.inventory import Access
 
 RESTART_REASON = "moves that keep compaction rules"

@@ -10,31 +10,31 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
-from topologies.health.observation import look
-from topologies.health.parameters import REQUEST_LIMITS
-from topologies.health.problem_types import shorten
-from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
-from topologies.next_steps import Remedy, advised, joined
-from topologies.plural import plural
-from topologies.progress import Report
-from topologies.reshard import atomic_migration, large_keys
-from topologies.reshard.arrivals import Arrivals
-from topologies.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch
-from topologies.reshard.journal import Journal, JournalEntry, timestamp
-from topologies.reshard.key_mover import KeyMover, Progress
-from topologies.reshard.keys_in_flight import InFlight, deliver, describe_missing
-from topologies.reshard.method import Method, choose_method, method_for, supported_method
-from topologies.reshard.proposal import Proposal
-from topologies.reshard.readiness import refusing_targets
-from topologies.reshard.slot_contents import find_large_keys
-from topologies.reshard.slot_plan import Move, moves_to, total
-from topologies.reshard.throttle import Limits
+from topologies.health.diagnosing.problem_types import shorten
+from topologies.health.observing.observation import look
+from topologies.health.observing.parameters import REQUEST_LIMITS
+from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.operations.reshard import atomic_migration, large_keys
+from topologies.operations.reshard.arrivals import Arrivals
+from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks, raise_epoch
+from topologies.operations.reshard.journal import Journal, JournalEntry, timestamp
+from topologies.operations.reshard.key_mover import KeyMover, Progress
+from topologies.operations.reshard.keys_in_flight import InFlight, deliver, describe_missing
+from topologies.operations.reshard.method import Method, choose_method, method_for, supported_method
+from topologies.operations.reshard.proposal import Proposal
+from topologies.operations.reshard.readiness import refusing_targets
+from topologies.operations.reshard.slot_contents import find_large_keys
+from topologies.operations.reshard.slot_plan import Move, moves_to, total
+from topologies.operations.reshard.throttle import Limits
+from topologies.remedies import Remedy, advised, joined
 from topologies.servers.hidden_keys import await_trim
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import pairs
 from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
-from topologies.waiting import Wait
+from topologies.util.plural import plural
+from topologies.util.progress import Report
+from topologies.util.waiting import Wait
 
 Watch = Callable[[Progress], None]
 

@@ -5,19 +5,19 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from topologies.errors import CheckFailed, InvalidInput
-from topologies.health.observation import look
-from topologies.health.problem_types import shorten
-from topologies.health.shards import live_shards
-from topologies.health.slots import ClusterSlots, cluster_slots, require_all_slots
-from topologies.next_steps import Remedy, advised
-from topologies.reshard import large_keys
-from topologies.reshard.cost import Headroom, estimated_seconds, memory_problems
-from topologies.reshard.journal import Journal
-from topologies.reshard.method import Method, choose_method, method_for
-from topologies.reshard.module_state import index_problems, unchecked_modules, would_lose_rules
-from topologies.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
-from topologies.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
-from topologies.reshard.throttle import Limits
+from topologies.health.diagnosing.problem_types import shorten
+from topologies.health.observing.observation import look
+from topologies.health.observing.shards import live_shards
+from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
+from topologies.operations.reshard import large_keys
+from topologies.operations.reshard.cost import Headroom, estimated_seconds, memory_problems
+from topologies.operations.reshard.journal import Journal
+from topologies.operations.reshard.method import Method, choose_method, method_for
+from topologies.operations.reshard.module_state import index_problems, unchecked_modules, would_lose_rules
+from topologies.operations.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
+from topologies.operations.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
+from topologies.operations.reshard.throttle import Limits
+from topologies.remedies import Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access

@@ -5,8 +5,8 @@ This only spares a move that would stop at once. Keys are safe without it, becau
 
 from collections.abc import Iterable
 
-from topologies.next_steps import Remedy, advised
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_plan import Move
+from topologies.remedies import Remedy, advised
 from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Refused
 
 

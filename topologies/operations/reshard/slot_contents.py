@@ -5,10 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from typing import Any, TypeVar
 
-from topologies.health.parameters import REQUEST_LIMITS
-from topologies.health.slots import ClusterSlots
-from topologies.reshard.cost import Headroom
-from topologies.reshard.large_keys import large_from_bytes
+from topologies.health.observing.parameters import REQUEST_LIMITS
+from topologies.health.observing.slots import ClusterSlots
+from topologies.operations.reshard.cost import Headroom
+from topologies.operations.reshard.large_keys import large_from_bytes
 from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import MOST_THREADS
 from topologies.servers.slot_keys import LargeKey, Size, estimate_sizes, large_keys_of

@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.slot_keys import Size
 
 GROUP_SLOTS = 256

@@ -15,17 +15,17 @@ from contextlib import suppress
 from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.problem_types import shorten
-from topologies.health.slots import ClusterSlots
-from topologies.plural import plural
-from topologies.reshard.slot_link import SlotLink
-from topologies.reshard.slot_plan import Move
+from topologies.health.diagnosing.problem_types import shorten
+from topologies.health.observing.slots import ClusterSlots
+from topologies.operations.reshard.slot_link import SlotLink
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.key_connection import KeyLink, RawCommand, worked
 from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, slots_in
 from topologies.servers.slot_keys import count_keys
 from topologies.stack.inventory import Access
-from topologies.waiting import Wait
+from topologies.util.plural import plural
+from topologies.util.waiting import Wait
 
 REPLICA_SECONDS = 1.0
 REPLICA_POLL_SECONDS = 0.005

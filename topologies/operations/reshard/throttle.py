@@ -14,11 +14,11 @@ from collections.abc import Collection, Iterable
 from contextlib import ExitStack, closing
 from dataclasses import dataclass, replace
 
-from topologies import real_time as time
 from topologies.errors import ToolkitError
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.key_connection import KeyLink
 from topologies.stack.inventory import Access
+from topologies.util import real_time as time
 
 EXCHANGE_SECONDS = 0.0002
 """This process's overhead per round trip."""

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from datetime import datetime
 
-from topologies.health.certificates import day
-from topologies.rotation.authority import authority_term
+from topologies.operations.rotation.authority import authority_term
 from topologies.security.rotation_phases import Rotations
 from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Inventory
+from topologies.util.dates import day
 
 
 def is_unfinished(rotations: Rotations, inventory: Inventory) -> bool:

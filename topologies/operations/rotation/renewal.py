@@ -2,18 +2,18 @@
 
 from pathlib import Path
 
+from topologies.docker.state.update_stack import update_stack
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.certificates import day
-from topologies.health.observation import Observation
-from topologies.hosts.update_stack import update_stack
-from topologies.next_steps import Remedy, by_hand
-from topologies.progress import Report
-from topologies.rotation.authority import authority_term
-from topologies.rotation.schedule import expiring
+from topologies.health.observing.observation import Observation
+from topologies.operations.rotation.authority import authority_term
+from topologies.operations.rotation.schedule import expiring
+from topologies.remedies import Remedy, by_hand
 from topologies.security.ca_folder import issued_expiry
 from topologies.security.certificate_lifetimes import alarm_time
 from topologies.stack.inventory import Inventory
 from topologies.stack.stack import Stack
+from topologies.util.dates import day
+from topologies.util.progress import Report
 
 
 def take_renewed_files(stack: Stack, folder: Path, observation: Observation, report: Report) -> bool:

@@ -9,12 +9,11 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from topologies.docker.state.update_stack import update_stack
 from topologies.errors import CheckFailed, UsageError
-from topologies.hosts.update_stack import update_stack
-from topologies.next_steps import Remedy
-from topologies.progress import Report
-from topologies.rotation.authority import authority_term
-from topologies.rotation.progress import deadlines, expired_passwords, is_waiting
+from topologies.operations.rotation.authority import authority_term
+from topologies.operations.rotation.progress import deadlines, expired_passwords, is_waiting
+from topologies.remedies import Remedy
 from topologies.security.ca_folder import CA_KEY, ca_folder
 from topologies.security.certificate_lifetimes import renewal_time
 from topologies.security.rotation_phases import Rotation, Rotations
@@ -22,6 +21,7 @@ from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Inventory, Login
 from topologies.stack.lock import ROTATION, UPDATE
 from topologies.stack.stack import Stack
+from topologies.util.progress import Report
 
 POLL_SECONDS = 1.0
 

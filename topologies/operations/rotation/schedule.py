@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Literal
 
-from topologies.health.observation import Observation
-from topologies.rotation.authority import authority_term
+from topologies.health.observing.observation import Observation
+from topologies.operations.rotation.authority import authority_term
 from topologies.security.ca_folder import load_certificates
 from topologies.security.certificate_authority import issue_time
 from topologies.security.certificate_lifetimes import renewal_time

@@ -3,15 +3,15 @@
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
-from topologies.byte_sizes import MIB, write_bytes
 from topologies.errors import InvalidInput
-from topologies.next_steps import Remedy, advised
 from topologies.plan.memory import SERVER, container_limit
+from topologies.remedies import Remedy, advised
 from topologies.servers.replies import ServerInfo
 from topologies.spec.checks.standby import site_findings
 from topologies.spec.engine_versions import Release, reads_data_of, release
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import DEFAULT_DATABASES, Inventory
+from topologies.util.byte_sizes import MIB, write_bytes
 
 
 def require_compatible(stack: str, spec: Spec, source: Inventory) -> None:

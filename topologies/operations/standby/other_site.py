@@ -4,14 +4,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.facts import Facts, OtherSite
-from topologies.health.observation import Observation, observe
-from topologies.health.replication_problems import standby_link_problems
+from topologies.health.diagnosing.replication_problems import standby_link_problems
+from topologies.health.observing.facts import Facts, OtherSite
+from topologies.health.observing.observation import Observation, observe
+from topologies.operations.standby.record import Record
+from topologies.operations.standby.site import Site, answering, foreign_source, other_site
+from topologies.operations.standby.source import Source
+from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.stack.inventory import Access
-from topologies.standby.record import Record
-from topologies.standby.site import Site, answering, foreign_source, other_site
-from topologies.standby.source import Source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of
 
 
 def add_other_site(facts: Facts, access: Access) -> Facts:

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from topologies.health.copies import Copy, ranked
-from topologies.health.observation import NodeState, Observation
+from topologies.health.diagnosing.copies import Copy, ranked
+from topologies.health.observing.observation import NodeState, Observation
 
 
 @dataclass(frozen=True)

@@ -9,21 +9,21 @@ from typing import Any, Literal
 
 from docker.errors import APIError
 
+from topologies.docker.containers.node_containers import DATA, run_script
+from topologies.docker.containers.revival import OWNER_LABEL
+from topologies.docker.engine.docker_client import TIMEOUT_SECONDS, connect
+from topologies.docker.engine.engine_affinity import engine_of
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
-from topologies.health.observation import Observation
-from topologies.hosts.docker_client import TIMEOUT_SECONDS, connect
-from topologies.hosts.engine_affinity import engine_of
-from topologies.hosts.node_containers import DATA, run_script
-from topologies.hosts.revival import OWNER_LABEL
-from topologies.hosts.stack_engines import StackEngines
+from topologies.health.observing.observation import Observation
+from topologies.operations.standby.record import Record, parse_record, recorded_site
+from topologies.operations.standby.source import Source, read_source
 from topologies.plan.config_files import CONFIG, SCRIPTS
-from topologies.pulumi_cli.failures import NoStack
 from topologies.spec.fields.stack import Spec
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
+from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.stack import DeployedAccess, Project, Stack
-from topologies.standby.record import Record, parse_record, recorded_site
-from topologies.standby.source import Source, read_source
 
 FOLDER = f"{DATA}/site"
 _READ = f"! cd {FOLDER} 2>/dev/null || grep -s '' other promoted forced state || :"

@@ -11,7 +11,7 @@ from pathlib import Path
 import redis
 
 from topologies.errors import InvalidInput, Unreachable
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 from topologies.servers.connect import new_connection
 from topologies.servers.node_connections import endpoint
 from topologies.servers.replies import ServerInfo, info_fields, server_info
@@ -19,7 +19,7 @@ from topologies.servers.timeouts import DEFAULT_TIMEOUTS
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.program_project import SavedOutputs
-from topologies.user_files import read_pem, read_user_text
+from topologies.util.user_files import read_pem, read_user_text
 
 
 @dataclass(frozen=True)

@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from topologies.health.observation import Observation
-from topologies.health.site_causes import both_writable
-from topologies.next_steps import Message
-from topologies.standby.record import Record
-from topologies.standby.site import Site, answering
+from topologies.health.diagnosing.site_causes import both_writable
+from topologies.health.observing.observation import Observation
+from topologies.operations.standby.record import Record
+from topologies.operations.standby.site import Site, answering
+from topologies.remedies import Message
 
 
 class Claim(NamedTuple):

@@ -3,11 +3,9 @@
 from collections.abc import Sequence
 from pathlib import Path
 
+from topologies.docker.engine.docker_client import use_no_certificates
+from topologies.docker.state.state_guard import StateGuard, require_current_state
 from topologies.errors import ExitCode, UsageError
-from topologies.hosts.docker_client import use_no_certificates
-from topologies.hosts.state_guard import StateGuard, require_current_state
-from topologies.next_steps import Remedy
-from topologies.progress import Report
 from topologies.provision.lifecycle.confirmation import Declined, has_yes
 from topologies.provision.lifecycle.failure_cause import with_cause
 from topologies.provision.lifecycle.healing import finish_healing, heal
@@ -28,16 +26,18 @@ from topologies.provision.lifecycle.update_hosts import (
     require_members,
 )
 from topologies.provision.lifecycle.update_progress import directions, run_update
-from topologies.pulumi_cli.failures import NoStack
-from topologies.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 from topologies.spec.overrides import describe_overrides
 from topologies.stack import deployed_settings
 from topologies.stack.deployed_settings import Deployed
 from topologies.stack.lock import UPDATE
+from topologies.stack.pulumi_cli.failures import NoStack
+from topologies.stack.pulumi_cli.pulumi_stack import ONE_STATE_WRITE
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Changes
 from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
+from topologies.util.progress import Report
 
 
 def bring_up(

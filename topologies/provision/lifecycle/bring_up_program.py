@@ -6,11 +6,10 @@ from contextlib import ExitStack, suppress
 
 import docker
 
+from topologies.docker.engine.docker_client import clients_or_errors, docker_client
+from topologies.docker.engine.engine_affinity import follow_stacks
+from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import Busy, ExitCode, ToolkitError, Unreachable
-from topologies.hosts.docker_client import clients_or_errors, docker_client
-from topologies.hosts.engine_affinity import follow_stacks
-from topologies.hosts.state_guard import StateGuard
-from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.failure_cause import with_cause
 from topologies.provision.lifecycle.healing import finish_healing, heal
 from topologies.provision.lifecycle.recovery import StackState, finish_pending, parse_state, remove_unknown
@@ -23,14 +22,15 @@ from topologies.provision.lifecycle.update_hosts import (
     require_members,
 )
 from topologies.provision.lifecycle.update_progress import directions, run_with_pulumi_output
-from topologies.pulumi_cli.processes import end_orphaned_plugins
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 from topologies.stack import consent
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.lock import UPDATE
 from topologies.stack.pending_edits import program_options
 from topologies.stack.program_project import ProgramProject, ProgramStack
+from topologies.stack.pulumi_cli.processes import end_orphaned_plugins
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack import Changes
 
 OTHER_STACK = ("-s", "-C", "--cwd")

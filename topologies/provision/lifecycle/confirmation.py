@@ -4,13 +4,13 @@ import sys
 from collections.abc import Sequence
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.observation import observe
-from topologies.health.shards import live_shards
-from topologies.next_steps import Remedy
-from topologies.plural import plural
+from topologies.health.observing.observation import observe
+from topologies.health.observing.shards import live_shards
+from topologies.remedies import Remedy
 from topologies.stack.intended_stack import doubt_about
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
+from topologies.util.plural import plural
 
 YES_OPTIONS = frozenset({"--yes", "--yes=true", "-y"})
 

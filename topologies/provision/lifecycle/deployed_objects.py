@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from topologies.hosts.revival import OWNER_LABEL, Attachment
+from topologies.docker.containers.revival import OWNER_LABEL, Attachment
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.program_state import COMPONENT_TYPE

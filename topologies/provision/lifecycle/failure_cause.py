@@ -4,10 +4,10 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
+from topologies.checks.examination import examine_now
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.examination import examine_now
-from topologies.health.diagnosis import diagnose
-from topologies.next_steps import Advice
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.remedies import Advice
 from topologies.stack.inventory import Access
 
 log = logging.getLogger(__name__)

@@ -10,14 +10,14 @@ from typing import Any
 import docker
 from docker.errors import APIError, NotFound
 
-from topologies.converge.hand_back import hand_back
+from topologies.docker.containers.revival import revive
 from topologies.errors import CheckFailed
-from topologies.hosts.revival import revive
-from topologies.progress import Report
+from topologies.operations.converge.hand_back import hand_back
 from topologies.provision.lifecycle.deployed_objects import DeployedObject
 from topologies.provision.lifecycle.recovery import StackState, refresh
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.inventory import Access
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.util.progress import Report
 
 Engines = Sequence[docker.DockerClient]
 

@@ -5,20 +5,19 @@ from fnmatch import fnmatch
 from typing import Any, cast
 
 from topologies.backup.docker_objects import agent_container
-from topologies.converge.leaving_nodes import takes_no_part
-from topologies.converge.restart_order import accepts_loss
-from topologies.converge.spread_primaries import spread_primaries
+from topologies.docker.engine.docker_client import clients_or_errors, docker_client
+from topologies.docker.state.state_guard import require_current_state
+from topologies.docker.swarm.membership import remove_host
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable, UsageError
-from topologies.health.observation import Observation, observe
-from topologies.health.shards import live_shards
-from topologies.hosts.docker_client import clients_or_errors, docker_client
-from topologies.hosts.state_guard import require_current_state
-from topologies.hosts.swarm import remove_host
-from topologies.next_steps import Remedy
-from topologies.progress import Report
+from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.shards import live_shards
+from topologies.operations.converge.leaving_nodes import takes_no_part
+from topologies.operations.converge.restart_order import accepts_loss
+from topologies.operations.converge.spread_primaries import spread_primaries
 from topologies.provision.lifecycle.bring_up import bring_up
 from topologies.provision.lifecycle.bring_up_program import bring_up_program
 from topologies.provision.lifecycle.old_copies import require_no_old_copies
+from topologies.remedies import Remedy
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import HostSpec, Spec
 from topologies.spec.host_names import LOCAL_HOST
@@ -31,6 +30,7 @@ from topologies.stack.program_project import ProgramProject
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import not_mentioning
+from topologies.util.progress import Report
 
 
 def drain(stack: Stack, host: str) -> int:

@@ -10,15 +10,15 @@ from typing import Any
 
 from docker.errors import APIError
 
-from topologies.converge.leaving_nodes import takes_no_part
 from topologies.data.forgotten_files import MARK, files_on
+from topologies.docker.engine.docker_client import clients_or_errors
+from topologies.docker.engine.engine_state import managed_swarm
+from topologies.docker.volumes.volume_files import read_from
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.observation import Observation, observe
-from topologies.hosts.docker_client import clients_or_errors
-from topologies.hosts.engine_state import managed_swarm
-from topologies.hosts.volume_files import read_from
-from topologies.next_steps import Advice, Part, Remedy, advised
+from topologies.health.observing.observation import Observation, observe
+from topologies.operations.converge.leaving_nodes import takes_no_part
 from topologies.provision.lifecycle.recovery import volumes_of
+from topologies.remedies import Advice, Part, Remedy, advised
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.stack import Stack
 

@@ -5,8 +5,8 @@ from contextlib import suppress
 
 import docker
 
+from topologies.docker.engine.labelled_stacks import LabelledStack, labelled_stacks
 from topologies.errors import InvalidInput, NotOurs
-from topologies.hosts.labelled_stacks import LabelledStack, labelled_stacks
 from topologies.provision.lifecycle.confirmation import confirm
 from topologies.provision.lifecycle.recovery import StackState, open_engines
 from topologies.stack import kept

@@ -6,18 +6,18 @@ the host has been down, and their nodes know whether they still hear from it.
 
 from collections.abc import Iterator
 
+from topologies.docker.engine.docker_client import clients_or_errors
+from topologies.docker.swarm.membership import seconds_down
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
-from topologies.health.hosts import silent_host_names
-from topologies.health.observation import Observation, observe
-from topologies.health.shards import live_shards
-from topologies.hosts.docker_client import clients_or_errors
-from topologies.hosts.swarm import seconds_down
-from topologies.next_steps import Remedy, advised
-from topologies.progress import Report
+from topologies.health.diagnosing.hosts import silent_host_names
+from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.shards import live_shards
 from topologies.provision.lifecycle.host_changes import forget, without_copy
+from topologies.remedies import Remedy, advised
 from topologies.spec.durations import words_of
 from topologies.stack.inventory import Inventory
 from topologies.stack.stack import Stack
+from topologies.util.progress import Report
 
 
 def forget_if_due(stack: Stack, report: Report = print) -> int:

@@ -5,15 +5,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from topologies.docker.engine.docker_client import use_no_certificates
+from topologies.docker.engine.engine_affinity import follow_stacks
 from topologies.errors import ExitCode
-from topologies.hosts.docker_client import use_no_certificates
-from topologies.hosts.engine_affinity import follow_stacks
-from topologies.next_steps import by_hand
 from topologies.provision.lifecycle.bring_up import take_over_settings, with_spec_file
 from topologies.provision.lifecycle.program_stacks import created_in_state
 from topologies.provision.lifecycle.recovery import parse_state
 from topologies.provision.lifecycle.update_hosts import leave_out_silent_hosts
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
+from topologies.remedies import by_hand
 from topologies.stack import consent
 from topologies.stack.absent_hosts import absent_hosts
 from topologies.stack.lock import UPDATE

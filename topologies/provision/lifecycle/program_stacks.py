@@ -4,14 +4,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from topologies.hosts.docker_client import docker_client, is_without_engine
+from topologies.docker.engine.docker_client import docker_client, is_without_engine
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.provision.lifecycle.recovery import PROVIDER_TYPE, VOLUME_TYPE
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import kept
 from topologies.stack.ownership import owner_id
 from topologies.stack.program_state import COMPONENT_TYPE
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 HOST_PROVIDER_TYPE = f"{COMPONENT_TYPE}${PROVIDER_TYPE}"
 """Marks the URN of a host's provider; a stack without `hosts` uses that of the program."""

@@ -8,14 +8,14 @@ from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any
 
+from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import CheckFailed
-from topologies.hosts.state_guard import StateGuard
 from topologies.plan.outputs import with_primary
 from topologies.provision.lifecycle.recovery import CREDENTIALS_TYPE, PRIMARY_TYPE
-from topologies.pulumi_cli.state_file import SECRET, STACK_TYPE
 from topologies.stack.generation import Generation
 from topologies.stack.inventory import Inventory
 from topologies.stack.program_state import COMPONENT_TYPE, stacks_in_state
+from topologies.stack.pulumi_cli.state_file import SECRET, STACK_TYPE
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import inputs_of, own_resources
 

@@ -12,21 +12,19 @@ from typing import Any, Literal
 import docker
 from docker.errors import APIError, NotFound
 
-from topologies.converge.data_files import loss_without_state
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine.agent_engine import agent_elsewhere, this_engine
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.network.remove_network import remove_network
+from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER
+from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
-from topologies.hosts import owned_objects
-from topologies.hosts.agent_engine import agent_elsewhere, this_engine
-from topologies.hosts.copy_to_volume import VOLUME_WRITER
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.remove_network import remove_network
-from topologies.hosts.volume_files import VOLUME_READER
-from topologies.next_steps import Remedy, by_hand
+from topologies.operations.converge.data_files import loss_without_state
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA
 from topologies.provision.lifecycle.deployed_objects import DeployedObject, deployed_objects
 from topologies.provision.lifecycle.update_progress import run_update
 from topologies.provision.preflight.parameter_trial import PARAMETER_TRIAL
-from topologies.pulumi_cli.processes import end_orphaned_plugins
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Remedy, by_hand
 from topologies.spec.fields.stack import HostSpec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.absent_hosts import (
@@ -39,6 +37,8 @@ from topologies.stack.absent_hosts import (
     resources_on,
 )
 from topologies.stack.consent import has_consent
+from topologies.stack.pulumi_cli.processes import end_orphaned_plugins
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack import Stack
 
 SHARD_LABEL = f"{LABEL_PREFIX}.shard"

@@ -4,10 +4,10 @@ import os
 from pathlib import Path
 
 from topologies.errors import ToolkitError
-from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.confirmation import confirm
-from topologies.pulumi_cli.failures import NoStack
+from topologies.remedies import Remedy
 from topologies.stack.kept import read_record
+from topologies.stack.pulumi_cli.failures import NoStack
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.state_resources import own_resources
 

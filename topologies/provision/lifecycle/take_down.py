@@ -10,19 +10,18 @@ from typing import Any, Literal
 import docker
 from docker.errors import APIError, NotFound
 
-from topologies.converge.data_files import may_hide_changes, save_changes
-from topologies.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
-from topologies.converge.temporary_replicas import temporary_primaries
+from topologies.docker.containers.node_containers import Containers
+from topologies.docker.engine.docker_client import docker_client, is_without_engine, use_no_certificates
+from topologies.docker.engine.engine_affinity import follow_stacks, forget_engine
+from topologies.docker.network.remove_network import NetworkInUse, remove_network
+from topologies.docker.state.state_guard import StateGuard, require_current_state
 from topologies.errors import CheckFailed, ExitCode, ToolkitError, Unreachable, UsageError
-from topologies.health.observation import Observation, look
-from topologies.health.shards import live_shards
-from topologies.hosts.docker_client import docker_client, is_without_engine, use_no_certificates
-from topologies.hosts.engine_affinity import follow_stacks, forget_engine
-from topologies.hosts.node_containers import Containers
-from topologies.hosts.remove_network import NetworkInUse, remove_network
-from topologies.hosts.state_guard import StateGuard, require_current_state
+from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.shards import live_shards
 from topologies.migration.release import give_up, require_complete_source
-from topologies.next_steps import Advice, Remedy, advised, joined
+from topologies.operations.converge.data_files import may_hide_changes, save_changes
+from topologies.operations.converge.restart_order import accepts_loss, data_in_memory_only, newer_replicas
+from topologies.operations.converge.temporary_replicas import temporary_primaries
 from topologies.provision.lifecycle.bring_up import take_over_settings
 from topologies.provision.lifecycle.confirmation import confirm, describe, has_yes
 from topologies.provision.lifecycle.other_owners import namesakes, require_own
@@ -39,8 +38,7 @@ from topologies.provision.lifecycle.recovery import (
 )
 from topologies.provision.lifecycle.unlabelled_volumes import require_none_left, unlabelled_volumes
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
-from topologies.pulumi_cli.failures import NoStack
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Advice, Remedy, advised, joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack import kept
 from topologies.stack.absent_hosts import absent_hosts
@@ -48,6 +46,8 @@ from topologies.stack.deployed_spec import deployed_spec
 from topologies.stack.lock import UPDATE
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import choose
+from topologies.stack.pulumi_cli.failures import NoStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
 from topologies.stack.state_resources import own_resources

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.next_steps import Remedy, advised
+from topologies.remedies import Remedy, advised
 from topologies.stack.deployed_settings import SECRET
 from topologies.stack.stack import Changes, Stack
 from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY

@@ -9,9 +9,9 @@ from typing import Any
 
 import docker
 
+from topologies.docker.engine.labelled_stacks import OWNER
 from topologies.errors import CheckFailed
-from topologies.hosts.labelled_stacks import OWNER
-from topologies.next_steps import Remedy
+from topologies.remedies import Remedy
 
 
 def unlabelled_volumes(client: docker.DockerClient, stack: str) -> list[str]:

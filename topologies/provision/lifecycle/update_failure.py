@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined, Unreachable, UsageError
-from topologies.next_steps import Advice
-from topologies.pulumi_cli.failure_log import combined
-from topologies.pulumi_cli.failures import is_locked
+from topologies.remedies import Advice
+from topologies.stack.pulumi_cli.failure_log import combined
+from topologies.stack.pulumi_cli.failures import is_locked
 
 DOCKER_NOISE = re.compile(r"\w+ing urn:\S+:\s|\d+ errors? occurred:\s*\*|\S+\.go:\d+: sdk\.helper_schema:|: provider=docker@\S+")
 """What Pulumi's Docker provider puts around the message of the Docker engine."""

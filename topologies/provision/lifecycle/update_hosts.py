@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
+from topologies.docker.engine.docker_client import clients_or_errors, docker_client
+from topologies.docker.swarm.membership import await_leader, rejoining, removed_hosts
 from topologies.errors import CheckFailed, ExitCode, Unreachable
-from topologies.hosts.docker_client import clients_or_errors, docker_client
-from topologies.hosts.swarm import await_leader, rejoining, removed_hosts
-from topologies.next_steps import Remedy
 from topologies.provision.lifecycle.old_copies import delete_old_copies, require_no_old_copies
 from topologies.provision.lifecycle.recovery import StackState, remove_unknown
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 from topologies.spec.majority_after_loss import survives_loss
 from topologies.stack.absent_hosts import absent_hosts, leave_out

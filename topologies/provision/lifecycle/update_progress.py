@@ -8,18 +8,18 @@ from dataclasses import replace
 from typing import IO, Any
 from urllib.parse import quote
 
+from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.errors import CheckFailed, ExitCode, Unreachable
-from topologies.hosts.direct_addresses import fastest_connection
 from topologies.monitoring.shared_container import page_directions
-from topologies.next_steps import Advice, advised
-from topologies.progress import Report
 from topologies.provision.lifecycle.update_failure import SOLVED, Complaint, failure_of
-from topologies.pulumi_cli.events import Event, followed, parse_event
-from topologies.pulumi_cli.failure_log import combined, failure_log
-from topologies.pulumi_cli.provider_errors import provider_message
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import Advice, advised
 from topologies.stack.connection_variables import url_of
+from topologies.stack.pulumi_cli.events import Event, followed, parse_event
+from topologies.stack.pulumi_cli.failure_log import combined, failure_log
+from topologies.stack.pulumi_cli.provider_errors import provider_message
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack import Stack
+from topologies.util.progress import Report
 
 log = logging.getLogger(__name__)
 

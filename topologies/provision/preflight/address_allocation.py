@@ -5,9 +5,17 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import IPv4Network
 
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundNetwork, FoundVolume, index_of, joined, stack_of
-from topologies.hosts.free_addresses import ALL_PORTS as ALL_PORTS  # noqa: PLC0414
-from topologies.hosts.free_addresses import automatic_addresses, shadowing_indices, taken_indices, used_ports
+from topologies.docker.engine.engine_state import (
+    EngineState,
+    FoundContainer,
+    FoundNetwork,
+    FoundVolume,
+    index_of,
+    joined,
+    stack_of,
+)
+from topologies.docker.network.free_addresses import ALL_PORTS as ALL_PORTS  # noqa: PLC0414
+from topologies.docker.network.free_addresses import automatic_addresses, shadowing_indices, taken_indices, used_ports
 from topologies.plan.addresses import Addressing, addressing, addressing_of, choose_index
 from topologies.plan.nodes import Plan, make_plan
 from topologies.plan.placement import Place

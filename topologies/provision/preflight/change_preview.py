@@ -8,28 +8,34 @@ from dataclasses import dataclass
 
 import docker
 
-from topologies.byte_sizes import format_bytes
-from topologies.converge.leaving_nodes import departure, quorum_problems, takes_no_part, with_extra_nodes, without_slots
-from topologies.converge.parameters import databases_problem, memory_problem
-from topologies.converge.restart_order import data_loss
+from topologies.docker.engine.engine_state import EngineState
+from topologies.docker.volumes.volume_files import any_image, read_file
 from topologies.errors import CheckFailed, Unreachable
+from topologies.health.diagnosing.lost_shards import lost_shards
 from topologies.health.gather import with_volumes
-from topologies.health.lost_shards import lost_shards
-from topologies.health.observation import Observation, look
-from topologies.hosts.engine_state import EngineState
-from topologies.hosts.volume_files import any_image, read_file
-from topologies.next_steps import Remedy, advised, as_message
+from topologies.health.observing.observation import Observation, look
+from topologies.operations.converge.leaving_nodes import (
+    departure,
+    quorum_problems,
+    takes_no_part,
+    with_extra_nodes,
+    without_slots,
+)
+from topologies.operations.converge.parameters import databases_problem, memory_problem
+from topologies.operations.converge.restart_order import data_loss
+from topologies.operations.reshard.cost import Headroom
+from topologies.operations.reshard.description import consequences, headline, move_lines
+from topologies.operations.reshard.proposal import Unfinished, propose
 from topologies.plan import outputs
 from topologies.plan.config_files import CA_FILE
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.provision.preflight.existing_nodes import ShapeChange, own_containers, present_endpoints
 from topologies.provision.preflight.search_indexes import index_problem
-from topologies.reshard.cost import Headroom
-from topologies.reshard.description import consequences, headline, move_lines
-from topologies.reshard.proposal import Unfinished, propose
+from topologies.remedies import Remedy, advised, as_message
 from topologies.servers.node_connections import Fleet
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Credentials, Inventory, NodeEntry
+from topologies.util.byte_sizes import format_bytes
 
 EMPTY_NODE_BYTES = 4_000_000
 """Memory of a server without keys (2.5 MB measured with Redis 8.0) and some clients, without its backlog."""

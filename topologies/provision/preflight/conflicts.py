@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from ipaddress import IPv4Network
 
 from topologies.backup.docker_objects import agent_container, file_server_container
-from topologies.hosts.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
-from topologies.next_steps import Advice, Remedy, advised
+from topologies.docker.engine.engine_state import NO_LEADER, EngineState, FoundVolume, joined, stack_of
 from topologies.plan.config_files import TLS_ARGUMENT
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers
+from topologies.remedies import Advice, Remedy, advised
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
 from topologies.spec.fields.stack import LOOPBACK
 from topologies.stack.inventory import database_limit
@@ -235,7 +235,7 @@ def _of_another_shape(plan: Plan, volume: FoundVolume) -> Iterator[str]:
 def of_more_databases(plan: Plan, volume: FoundVolume) -> Iterator[str]:
     """Report a volume written with more databases than the plan has.
 
-    The server would load their keys into the wrong database (topologies/converge/parameters.py).
+    The server would load their keys into the wrong database (topologies/operations/converge/parameters.py).
     """
     parameters = {"data": data_node_parameters(plan.spec)}
     found, declared = int(volume.identity.get("databases", 0)), database_limit(plan.spec.topology, parameters)

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from ipaddress import IPv4Network
 from typing import Any
 
-from topologies.hosts.engine_state import EngineState, FoundContainer, stack_of
-from topologies.next_steps import Remedy, advised
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, stack_of
 from topologies.plan import outputs
 from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA, Plan, PlannedNode, tls_port_offset
+from topologies.remedies import Remedy, advised
 from topologies.spec.ports_and_subnets import BUS_PORT, DATA_PORT, SENTINEL_PORT, TLS_PORT_DISTANCE
 from topologies.stack.inventory import NodeEntry
 

@@ -3,11 +3,11 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundVolume, stack_of
 from topologies.errors import CheckFailed
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume, stack_of
-from topologies.next_steps import Remedy, advised
 from topologies.plan.nodes import LABEL_PREFIX, PLACES_LABEL, TEMPORARY_REPLICA, node_name, read_places
 from topologies.plan.placement import Place, place_nodes
+from topologies.remedies import Remedy, advised
 from topologies.spec.fields.stack import Spec
 
 

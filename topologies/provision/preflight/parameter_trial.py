@@ -12,17 +12,17 @@ from collections.abc import Mapping, Sequence
 import docker
 from docker.errors import APIError
 
-from topologies.hosts import owned_objects
-from topologies.hosts.container import MIB, ContainerDescription, Mount, temporary_container
-from topologies.hosts.engine_state import EngineState
-from topologies.hosts.node_containers import relevant_lines
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.container import MIB, ContainerDescription, Mount, temporary_container
+from topologies.docker.containers.node_containers import relevant_lines
+from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, DATA, SCRIPTS, shared_files, stack_files, start_command
 from topologies.plan.nodes import PARAMETERS_LABEL, Plan, PlannedNode
 from topologies.security.acl_rules import user_names
 from topologies.security.node_certificates import renewed
 from topologies.security.password_generations import credentials
-from topologies.waiting import Wait
+from topologies.util.waiting import Wait
 
 PARAMETER_TRIAL = "parameter-trial"
 """Purpose of the container that this module creates."""

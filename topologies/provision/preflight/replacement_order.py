@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from topologies.hosts.engine_state import EngineState
+from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.nodes import MODULES_LABEL, Plan, PlannedNode
 from topologies.plan.stop_order import stop_order
 from topologies.provision.preflight.existing_nodes import ShapeChange

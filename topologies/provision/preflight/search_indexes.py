@@ -1,9 +1,9 @@
 """Refuses new shards while Search indexes exist: indexes are not keys, so moving slots does not copy them."""
 
-from topologies.modules.search import DROP_AND_CREATE, index_names
 from topologies.plan.nodes import Plan
 from topologies.provision.preflight.existing_nodes import ShapeChange
 from topologies.servers.node_connections import Fleet
+from topologies.spec.modules.search import DROP_AND_CREATE, index_names
 
 
 def index_problem(fleet: Fleet, plan: Plan, change: ShapeChange) -> str | None:

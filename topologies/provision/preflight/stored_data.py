@@ -9,17 +9,17 @@ from dataclasses import dataclass
 import docker
 from requests.exceptions import RequestException
 
-from topologies.byte_sizes import MIB, format_bytes
-from topologies.hosts.container import Mount, temporary_container
-from topologies.hosts.engine_state import EngineState, FoundVolume
-from topologies.hosts.node_containers import relevant_lines
-from topologies.hosts.volume_files import any_image, read_files
+from topologies.docker.containers.container import Mount, temporary_container
+from topologies.docker.containers.node_containers import relevant_lines
+from topologies.docker.engine.engine_state import EngineState, FoundVolume
+from topologies.docker.volumes.volume_files import any_image, read_files
 from topologies.plan.config_files import as_file
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.conflicts import of_more_databases
 from topologies.provision.preflight.parameter_trial import FOLDER, START_SERVER, trial_description
 from topologies.servers.capacity import TOLERANCE
+from topologies.util.byte_sizes import MIB, format_bytes
 
 LOAD_SECONDS = 1800
 KILLED = 128 + 9

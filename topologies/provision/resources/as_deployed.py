@@ -3,15 +3,15 @@
 import json
 
 from topologies.errors import CheckFailed
-from topologies.next_steps import Remedy
 from topologies.provision.resources.running_program import running_home
-from topologies.pulumi_cli.state_file import revealed
+from topologies.remedies import Remedy
 from topologies.security.rotation_phases import config_key
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.fields.stack import Spec
 from topologies.stack.deployed_settings import Settings, of_credentials
 from topologies.stack.deployed_spec import deployed_spec, own_changes
 from topologies.stack.kept import CREDENTIALS_TYPE
+from topologies.stack.pulumi_cli.state_file import revealed
 from topologies.stack.state_resources import inputs_of, own_resources
 
 MONITORING_TYPE = "pulumi-python:dynamic/redis:Monitoring"

@@ -17,7 +17,15 @@ from topologies.backup.docker_objects import (
 )
 from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.point_in_time.follow_nodes import ARCHIVE, NODES
-from topologies.hosts.container import DEFAULT_NETWORK, ROOT, TEMPORARY, ContainerDescription, HealthCheck, Mount, Port
+from topologies.docker.containers.container import (
+    DEFAULT_NETWORK,
+    ROOT,
+    TEMPORARY,
+    ContainerDescription,
+    HealthCheck,
+    Mount,
+    Port,
+)
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, Plan, PlannedNode
 from topologies.provision.resources.backup_agent_files import COMMAND, HEALTH, address, container_name

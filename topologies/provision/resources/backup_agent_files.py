@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from topologies.backup.docker_objects import agent_container
 from topologies.backup.point_in_time.file_server import PASSWORD
 from topologies.backup.stack_backups import StackBackups
-from topologies.hosts.container_code import bootstrap, pack
+from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.plan import outputs
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import Plan

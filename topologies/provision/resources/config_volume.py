@@ -9,7 +9,7 @@ import pulumi
 import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
-from topologies.hosts.container import IMAGE_VOLUME
+from topologies.docker.containers.container import IMAGE_VOLUME
 from topologies.plan.config_files import CONFIG, shared_files
 from topologies.plan.nodes import Plan
 from topologies.providers import FilesProvider

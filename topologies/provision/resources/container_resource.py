@@ -6,7 +6,7 @@ from collections.abc import Mapping
 import pulumi
 import pulumi_docker as docker
 
-from topologies.hosts.container import (
+from topologies.docker.containers.container import (
     DEFAULT_NETWORK,
     LOG_OPTIONS,
     NO_NETWORK,

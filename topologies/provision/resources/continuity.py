@@ -9,19 +9,19 @@ from typing import Any
 import docker
 import pulumi
 
+from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
-from topologies.hosts.state_guard import StateGuard
-from topologies.next_steps import advised
 from topologies.provision.resources.as_deployed import settings_as_deployed
 from topologies.provision.resources.running_program import running_home
 from topologies.provision.resources.topology import TopologyArgs
-from topologies.pulumi_cli import failure_log
-from topologies.pulumi_cli.failures import NoPassphrase, NoStack
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.remedies import advised
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import deployed_settings, kept
 from topologies.stack.deployed_settings import SECRET, Deployed, Settings
 from topologies.stack.deployed_spec import own_changes
+from topologies.stack.pulumi_cli import failure_log
+from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import StackConfig
 
 

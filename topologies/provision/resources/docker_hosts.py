@@ -6,11 +6,11 @@ from dataclasses import dataclass
 import pulumi
 import pulumi_docker as docker
 
-from topologies.hosts.docker_client import SSH, address_of, is_local, is_podman
+from topologies.docker.engine.docker_client import SSH, address_of, is_local, is_podman
 from topologies.plan.nodes import Plan
-from topologies.pulumi_cli.workspace import EMPTY_VARIABLE
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.ssh.destination import OPTIONS
+from topologies.stack.pulumi_cli.workspace import EMPTY_VARIABLE
+from topologies.util.ssh.destination import OPTIONS
 
 
 def ignoring_on_podman(opts: pulumi.ResourceOptions, *inputs: str) -> pulumi.ResourceOptions:

@@ -9,7 +9,7 @@ import pulumi_docker as docker
 from topologies.backup.docker_objects import LABEL, file_server_container
 from topologies.backup.job.resource_limits import MEMORY_MIB
 from topologies.backup.point_in_time.file_server import PORT
-from topologies.hosts.container import DEFAULT_NETWORK, ROOT, ContainerDescription, Mount, Port
+from topologies.docker.containers.container import DEFAULT_NETWORK, ROOT, ContainerDescription, Mount, Port
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
 from topologies.provision.resources.backup_agent import READ_NODE_FILES, node_mounts

@@ -8,8 +8,8 @@ import pulumi
 import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
-from topologies.hosts.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port
-from topologies.hosts.container_code import bootstrap, pack
+from topologies.docker.containers.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port
+from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.monitoring import disk_reporter
 from topologies.monitoring.operations import OperationMarker
 from topologies.monitoring.registration import registration

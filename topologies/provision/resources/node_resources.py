@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import pulumi
 import pulumi_docker as docker
 
-from topologies.hosts.node_description import node_description
+from topologies.docker.containers.node_description import node_description
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.provision.resources.container_resource import container_resource
 from topologies.provision.resources.docker_hosts import HostResources, volume_labels

@@ -13,16 +13,16 @@ from typing import Any
 import pulumi
 
 from topologies.errors import InvalidInput
-from topologies.next_steps import Message, Remedy, advised
 from topologies.provision.resources.running_program import running_home
-from topologies.pulumi_cli.failures import NoPassphrase, NoStack
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.durations import seconds_of
 from topologies.spec.fields.passwords import PasswordSource
 from topologies.spec.fields.stack import Spec
 from topologies.stack.deployed_spec import deployed_spec, own_changes
 from topologies.stack.kept import CONVERGENCE_TYPE, CREDENTIALS_TYPE
+from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack
 from topologies.stack.state_resources import State, outputs_of, own_resources
-from topologies.user_files import read_user_text
+from topologies.util.user_files import read_user_text
 
 LONGEST = 1024
 """Characters. A server reads at most 16 KiB from a client that has not logged in."""

@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from topologies.docker.containers.node_description import node_description
+from topologies.docker.engine.engine_state import EngineState
 from topologies.endpoint.container import endpoint_description
-from topologies.hosts.engine_state import EngineState
-from topologies.hosts.node_description import node_description
 from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan
 

@@ -9,10 +9,10 @@ from pathlib import Path
 import pulumi
 from requests.utils import should_bypass_proxies
 
+from topologies.docker.engine.docker_context import DEFAULT_ADDRESS, chosen_endpoint
+from topologies.docker.engine.engine_affinity import difference, engine_of, record_engine
+from topologies.docker.engine.http_proxy import has_proxy, tcp_machine
 from topologies.errors import InvalidInput
-from topologies.hosts.docker_context import DEFAULT_ADDRESS, chosen_endpoint
-from topologies.hosts.engine_affinity import difference, engine_of, record_engine
-from topologies.hosts.http_proxy import has_proxy, tcp_machine
 from topologies.spec.fields.stack import Spec
 
 

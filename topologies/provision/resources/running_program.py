@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pulumi
 
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 from topologies.stack.spec_project import PREVIEW_VARIABLE
 
 

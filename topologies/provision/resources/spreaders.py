@@ -10,8 +10,8 @@ import pulumi
 import pulumi_docker as docker
 
 from topologies.backup.stack_backups import inside
-from topologies.hosts.container import ContainerDescription, Mount
-from topologies.hosts.container_code import bootstrap, pack
+from topologies.docker.containers.container import ContainerDescription, Mount
+from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
 from topologies.provision.resources.container_resource import container_resource

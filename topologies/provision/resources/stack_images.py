@@ -4,19 +4,19 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.engine_state import EngineState
-from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
-from topologies.hosts.images.image_recipes import ENDPOINT_IMAGE, MONITORING_IMAGE
-from topologies.hosts.images.provide import provide_image, provide_on_hosts
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.engine_state import EngineState
+from topologies.docker.images.engine_choice import FormerEngine, former_engine, with_engine
+from topologies.docker.images.image_recipes import ENDPOINT_IMAGE, MONITORING_IMAGE
+from topologies.docker.images.provide import provide_image, provide_on_hosts
 from topologies.plan.nodes import CLIENT_IMAGE, image_of
-from topologies.progress import Report
 from topologies.provision.resources.running_program import running_home
-from topologies.pulumi_cli.failures import NoStack
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, release
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.kept import CONVERGENCE_TYPE
+from topologies.stack.pulumi_cli.failures import NoStack
+from topologies.util.progress import Report
 
 
 def with_images(

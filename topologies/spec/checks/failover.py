@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from topologies.byte_sizes import write_bytes
-from topologies.plural import plural
 from topologies.spec.checks.sentinel import detection_time
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
+from topologies.util.byte_sizes import write_bytes
+from topologies.util.plural import plural
 
 STOP_SECONDS = 21
 """Handover 6, shutdown-timeout 10, margin 5; saving comes on top."""

@@ -4,13 +4,13 @@ import contextlib
 from collections.abc import Iterator
 from ipaddress import AddressValueError, IPv4Address, IPv4Network
 
-from topologies.plural import plural
 from topologies.spec.field_paths import listed
 from topologies.spec.fields.stack import LOOPBACK, Spec
 from topologies.spec.host_names import HOST_NAME, LOCAL_HOST
 from topologies.spec.majority_after_loss import survives_any_host
 from topologies.spec.ports_and_subnets import OVERLAY_PREFIX
 from topologies.spec.problems import NO_VALUE, SpecFinding, refuse, warn
+from topologies.util.plural import plural
 
 SMALLEST_MAJORITY = 3
 """Of fewer voters, none may be lost."""

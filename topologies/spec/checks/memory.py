@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from topologies.byte_sizes import MIB, write_bytes
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, refuse, warn
+from topologies.util.byte_sizes import MIB, write_bytes
 
 MIN_MAXMEMORY_BYTES = 16 * MIB
 """An empty server uses about 1 MB, links of a cluster and clients some more."""

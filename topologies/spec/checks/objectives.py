@@ -6,13 +6,13 @@ How long a failover takes and what it costs are the formulas of `spec/failover_t
 import math
 from collections.abc import Iterator
 
-from topologies.plural import plural
 from topologies.spec.default_objectives import FULL_COVERAGE_SECONDS, policy_of
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.failure_policy import EVERYSEC, REPLICATION_IN_FLIGHT, FailurePolicy
 from topologies.spec.fields.stack import Spec
 from topologies.spec.objectives import Budget, Limit
 from topologies.spec.problems import SpecFinding, refuse, warn
+from topologies.util.plural import plural
 
 WAITING = "objectives.writes wait-all with clients that WAIT for every replica"
 TIMEOUTS = {"sentinel": "sentinel.down_after_seconds", "cluster": "cluster.node_timeout_seconds"}

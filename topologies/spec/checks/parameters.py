@@ -3,12 +3,12 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from topologies.byte_sizes import parse_bytes
 from topologies.spec.field_paths import listed, near
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.stack import ParameterValue, Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
 from topologies.spec.server_parameters import OWNED, SERVER_SIZE, Catalogue, Parameter, catalogue, parameter_text, recorded
+from topologies.util.byte_sizes import parse_bytes
 
 TUNABLE_TLS = ("tls-cipher", "tls-prefer", "tls-protocols", "tls-session")
 _SAFE_NAME = re.compile(r"^[a-z0-9][a-z0-9._-]*$")

@@ -10,9 +10,9 @@ from zoneinfo import ZoneInfo
 from cronsim import CronSim, CronSimError
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
-from topologies.byte_sizes import MIB, Bytes
 from topologies.spec.time_zones import time_zone
-from topologies.user_files import read_pem
+from topologies.util.byte_sizes import MIB, Bytes
+from topologies.util.user_files import read_pem
 
 VOLUME = "volume"
 """The default repository: a Docker volume of the stack, which `pulumi destroy` does not delete."""

@@ -4,8 +4,8 @@ from typing import Annotated, Any, Self
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ModelWrapValidatorHandler, PrivateAttr, model_validator
 
-from topologies.modules.known import Uncategorised
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, EngineName, tested_versions
+from topologies.spec.modules.known import Uncategorised
 
 ALL_MODULES = "all"
 """In `modules`: every module that the image loads by itself."""
@@ -28,7 +28,7 @@ Modules = Annotated[tuple[str, ...] | None, BeforeValidator(_module_list, json_s
 class EngineSpec(BaseModel):
     """The server software: an engine and its major.minor version, or any image with the server, its client and `sh`."""
 
-    # What a spec leaves open is settled by `hosts/images/engine_choice.py`. Until then `version` is only a placeholder: see
+    # What a spec leaves open is settled by `docker/images/engine_choice.py`. Until then `version` is only a placeholder: see
     # `versions`.
     model_config = ConfigDict(frozen=True, extra="forbid", validate_default=True, strict=True)
 

@@ -8,7 +8,6 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
 
-from topologies.byte_sizes import MIB, Bytes
 from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLocation
 from topologies.spec.fields.endpoint import EndpointSettings
 from topologies.spec.fields.engine import EngineSpec
@@ -20,6 +19,7 @@ from topologies.spec.fields.standby import StandbyOf
 from topologies.spec.fields.tls import Tls, TlsSettings
 from topologies.spec.objectives import Objectives
 from topologies.spec.stack_name import STACK_NAME
+from topologies.util.byte_sizes import MIB, Bytes
 
 TopologyName = Literal["standalone", "replication", "sentinel", "cluster"]
 Eviction = Literal[

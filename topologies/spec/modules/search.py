@@ -10,9 +10,9 @@ from itertools import takewhile
 from typing import Any
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.modules.known import SEARCH, is_loaded, loaded_modules
-from topologies.modules.search_schema import Schema, describes, with_stored_options
-from topologies.modules.search_snapshot import Value, dictionary_names, read_sections
+from topologies.spec.modules.known import SEARCH, is_loaded, loaded_modules
+from topologies.spec.modules.search_schema import Schema, describes, with_stored_options
+from topologies.spec.modules.search_snapshot import Value, dictionary_names, read_sections
 
 Ask = Callable[..., Any]
 Command = tuple[bytes, ...]

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from topologies.modules.search_snapshot import Value
+from topologies.spec.modules.search_snapshot import Value
 
 Words = tuple[bytes, ...]
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from redis.crc import key_slot
 
-from topologies.modules.known import TIME_SERIES, loaded_modules
+from topologies.spec.modules.known import TIME_SERIES, loaded_modules
 
 Ask = Callable[..., Any]
 Family = Sequence[bytes]

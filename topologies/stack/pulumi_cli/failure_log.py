@@ -12,7 +12,7 @@ from tempfile import NamedTemporaryFile
 from typing import IO
 
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
-from topologies.next_steps import Advice, Message, joined
+from topologies.remedies import Advice, Message, joined
 
 VARIABLE = "REDIS_TOPOLOGIES_FAILURE_LOG"
 ERRORS = {kind.exit_code: kind for kind in (ToolkitError, CheckFailed, Undetermined, UsageError, InvalidInput, Unreachable, Busy)}

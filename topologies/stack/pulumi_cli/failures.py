@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from topologies.errors import Busy, ToolkitError, Unreachable
-from topologies.pulumi_cli import passphrase
-from topologies.pulumi_cli.backend import WITHOUT_METADATA
+from topologies.stack.pulumi_cli import passphrase
+from topologies.stack.pulumi_cli.backend import WITHOUT_METADATA
 
 
 class NoStack(Unreachable):

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from topologies.errors import Unreachable
 from topologies.paths import cache_folder
-from topologies.progress import Report
+from topologies.util.progress import Report
 
 log = logging.getLogger(__name__)
 

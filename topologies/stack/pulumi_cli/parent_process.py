@@ -4,7 +4,7 @@ import os
 import threading
 from pathlib import Path
 
-from topologies import real_time as time
+from topologies.util import real_time as time
 
 POLL_SECONDS = 0.5
 EXIT_CODE = 1

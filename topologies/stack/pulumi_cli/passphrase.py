@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from topologies.next_steps import Remedy, advised
 from topologies.paths import state_folder
+from topologies.remedies import Remedy, advised
 
 VARIABLE, FILE_VARIABLE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
 

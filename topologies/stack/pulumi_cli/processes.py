@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from topologies.errors import Busy, InvalidInput
-from topologies.next_steps import Remedy
-from topologies.waiting import Wait
+from topologies.remedies import Remedy
+from topologies.util.waiting import Wait
 
 PROC = Path("/proc")
 PLUGIN_EXIT_SECONDS = 5.0

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from topologies.pulumi_cli.failure_log import as_failure, record
+from topologies.stack.pulumi_cli.failure_log import as_failure, record
 
 MARK = "[redis-topologies] "
 OPERATIONS = ("check", "diff", "create", "read", "update", "delete")

@@ -12,11 +12,11 @@ from contextlib import contextmanager
 from functools import cached_property
 from typing import IO, Any
 
-from topologies.pulumi_cli import state_file
-from topologies.pulumi_cli.failures import NoPassphrase
-from topologies.pulumi_cli.history import OWN_PROJECT, prune_history
-from topologies.pulumi_cli.processes import PulumiLock, locks_in, require_dead
-from topologies.pulumi_cli.workspace import Workspace, events_in
+from topologies.stack.pulumi_cli import state_file
+from topologies.stack.pulumi_cli.failures import NoPassphrase
+from topologies.stack.pulumi_cli.history import OWN_PROJECT, prune_history
+from topologies.stack.pulumi_cli.processes import PulumiLock, locks_in, require_dead
+from topologies.stack.pulumi_cli.workspace import Workspace, events_in
 
 UPDATE_SECONDS = 600
 ONE_STATE_WRITE = {"PULUMI_SKIP_CHECKPOINTS": "true"}
@@ -81,7 +81,7 @@ class PulumiStack:
     @contextmanager
     def deriving_key(self) -> Iterator[None]:
         """Derive the key of a local state on another CPU while the block runs. Later reads find it cached."""
-        importlib.import_module("topologies.pulumi_cli.state_key")  # imports in two threads can deadlock
+        importlib.import_module("topologies.stack.pulumi_cli.state_key")  # imports in two threads can deadlock
         with ThreadPoolExecutor(1) as pool:
             reading = pool.submit(self._from_file, with_secrets=True)
             yield

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from itertools import count, takewhile
 
 from topologies.errors import ToolkitError
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 
 PREFIX = "redis-topologies:"
 LONGEST_VALUE = 256

@@ -35,7 +35,7 @@ def read_state(backend: Path, project: str, stack: str) -> State | None:
 
 def decrypted(state: State, environment: Mapping[str, str], folder: Path) -> State | None:
     """What `pulumi stack export --show-secrets` prints, when it runs in `folder` with `environment`."""
-    from topologies.pulumi_cli.state_key import decrypter  # noqa: PLC0415 - not every command reads secrets
+    from topologies.stack.pulumi_cli.state_key import decrypter  # noqa: PLC0415 - not every command reads secrets
 
     if not (state["deployment"] or {}).get("resources"):  # then Pulumi checks the passphrase by the stack's configuration
         return None

@@ -10,7 +10,7 @@ from types import FrameType
 from typing import IO, Any
 
 from topologies.errors import ExitCode
-from topologies.hangup import leave_terminal
+from topologies.util.hangup import leave_terminal
 
 _NOT_FOUND = 6
 _CANCELLED = 8

@@ -18,14 +18,14 @@ from pathlib import Path
 from typing import IO, Any
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.pulumi_cli.backend import backend_folder, backend_url, project_settings, without_login
-from topologies.pulumi_cli.events import Event, event_file, parse_event
-from topologies.pulumi_cli.failure_log import combined, failure_log
-from topologies.pulumi_cli.failures import error_of
-from topologies.pulumi_cli.install import provide_pulumi
-from topologies.pulumi_cli.provider_errors import provider_message
-from topologies.pulumi_cli.terminal import exit_code, run_visibly
-from topologies.ssh.shared_relays import with_shared_relays
+from topologies.stack.pulumi_cli.backend import backend_folder, backend_url, project_settings, without_login
+from topologies.stack.pulumi_cli.events import Event, event_file, parse_event
+from topologies.stack.pulumi_cli.failure_log import combined, failure_log
+from topologies.stack.pulumi_cli.failures import error_of
+from topologies.stack.pulumi_cli.install import provide_pulumi
+from topologies.stack.pulumi_cli.provider_errors import provider_message
+from topologies.stack.pulumi_cli.terminal import exit_code, run_visibly
+from topologies.util.ssh.shared_relays import with_shared_relays
 
 log = logging.getLogger(__name__)
 

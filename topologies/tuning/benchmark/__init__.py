@@ -1,0 +1,1 @@
+"""The command `benchmark`: its load, its result, and the comparison of two results."""

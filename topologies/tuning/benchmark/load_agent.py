@@ -21,10 +21,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from topologies.drills.load.client_agent import answer, serve
-from topologies.histogram import bucket_of
 from topologies.servers.connect import open_socket
 from topologies.servers.resp import packed
 from topologies.servers.timeouts import Timeouts
+from topologies.util.histogram import bucket_of
 
 EXPIRY_SECONDS = "3600"
 REPLY_BYTES = 1 << 17
@@ -78,7 +78,7 @@ class _Connection:
 
 
 class LoadAgent:
-    """The connections of one process. `settings` are those of `benchmark/measure.py`."""
+    """The connections of one process. `settings` are those of `tuning/benchmark/measure.py`."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self._settings = settings

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from redis.crc import key_slot
 
-from topologies.benchmark.result import LoadSettings, Result, Round
+from topologies.docker.containers import owned_objects
 from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.load.client_containers import MAIN_OCTET, client_container
 from topologies.drills.load.launcher import ClientProcess, start_process
@@ -14,12 +14,12 @@ from topologies.drills.load.load_plan import Load, client_settings
 from topologies.drills.lock import load_lock
 from topologies.drills.steady_state import require_steady
 from topologies.errors import UsageError
-from topologies.health.slots import cluster_slots
-from topologies.histogram import added, percentile
-from topologies.hosts import owned_objects
+from topologies.health.observing.slots import cluster_slots
 from topologies.stack.inventory import Access
+from topologies.tuning.benchmark.result import LoadSettings, Result, Round
+from topologies.util.histogram import added, percentile
 
-AGENT = "topologies.benchmark.load_agent"
+AGENT = "topologies.tuning.benchmark.load_agent"
 WARM_UP_SECONDS = 2.0
 FILL_SECONDS = 120.0
 PATIENCE_SECONDS = 40.0

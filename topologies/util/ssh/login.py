@@ -14,7 +14,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from topologies.ssh.destination import ANSWER_SECONDS, OPTIONS, Destination
+from topologies.util.ssh.destination import ANSWER_SECONDS, OPTIONS, Destination
 
 PERSIST_SECONDS = 5
 """Our master ends so long after the last connection to its socket, in case the relay is killed while it logs in."""

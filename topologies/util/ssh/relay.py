@@ -11,10 +11,10 @@ from collections.abc import Iterable
 from io import BufferedReader
 from pathlib import Path
 
-from topologies.ssh.destination import Destination
-from topologies.ssh.http_messages import FAILURE_HEADER, Head, body, rest
-from topologies.ssh.login import Logins, Session, SshError
-from topologies.ssh.session_pool import SessionPool
+from topologies.util.ssh.destination import Destination
+from topologies.util.ssh.http_messages import FAILURE_HEADER, Head, body, rest
+from topologies.util.ssh.login import Logins, Session, SshError
+from topologies.util.ssh.session_pool import SessionPool
 
 POLL_SECONDS = 0.1
 LEFT_SECONDS = 0.5

@@ -3,9 +3,9 @@
 import threading
 import time
 
-from topologies.ssh.destination import ANSWER_SECONDS
-from topologies.ssh.http_messages import Head, body
-from topologies.ssh.login import Login, Logins, Session, SessionRefused, SshError
+from topologies.util.ssh.destination import ANSWER_SECONDS
+from topologies.util.ssh.http_messages import Head, body
+from topologies.util.ssh.login import Login, Logins, Session, SessionRefused, SshError
 
 MAX_SESSIONS = 10
 """sshd's default. It logs an error for each session beyond its limit."""

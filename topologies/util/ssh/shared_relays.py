@@ -10,7 +10,7 @@ import zlib
 from collections.abc import Mapping
 from pathlib import Path
 
-from topologies.ssh.destination import Destination
+from topologies.util.ssh.destination import Destination
 
 FOLDER = "REDIS_TOPOLOGIES_SSH_FOLDER"
 PYTHON = "REDIS_TOPOLOGIES_SSH_PYTHON"
@@ -76,7 +76,7 @@ def _start_relay(path: Path, destination: Destination) -> None:
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(path))
         listener.listen(socket.SOMAXCONN)
-        program = f"import sys; sys.path.append({str(PACKAGE.parents[1])!r}); from topologies.ssh.relay import main; main()"
+        program = f"import sys; sys.path.append({str(PACKAGE.parents[2])!r}); from topologies.util.ssh.relay import main; main()"
         _relays.append(
             subprocess.Popen(
                 [sys.executable, "-IS", "-c", program, str(listener.fileno()), _owner, *destination],

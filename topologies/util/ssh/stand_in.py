@@ -9,9 +9,9 @@ import socket
 import sys
 import threading
 
-from topologies.ssh.destination import parse_arguments
-from topologies.ssh.http_messages import PIECE_BYTES
-from topologies.ssh.shared_relays import relay_socket, without_stand_in
+from topologies.util.ssh.destination import parse_arguments
+from topologies.util.ssh.http_messages import PIECE_BYTES
+from topologies.util.ssh.shared_relays import relay_socket, without_stand_in
 
 FAILED = 255
 """The exit code of `ssh` for its own errors."""

@@ -6,7 +6,7 @@ from unittest.mock import MagicMock
 import pytest
 from docker.errors import APIError, NotFound
 
-from topologies.hosts.container import (
+from topologies.docker.containers.container import (
     ContainerDescription,
     ContainerFailed,
     HealthCheck,
@@ -90,7 +90,7 @@ def test_a_container_that_cannot_start_is_removed():
 def test_a_missing_image_is_provided(monkeypatch):
     client, provided = MagicMock(), []
     client.api.create_container_from_config.side_effect = [NotFound("no such image"), {"Id": "new"}]
-    monkeypatch.setattr("topologies.hosts.container.provide_image", lambda _client, image: provided.append(image))
+    monkeypatch.setattr("topologies.docker.containers.container.provide_image", lambda _client, image: provided.append(image))
     start_container(client, PLAIN)
     assert provided == ["image"]
     client.containers.get.assert_called_once_with("new")

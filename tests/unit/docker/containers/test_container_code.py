@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from topologies.docker.containers.container_code import pack
 from topologies.drills.load.launcher import CLIENTS, LIMITS, POSTGRES, WATCHER, WORKLOADS
 from topologies.errors import ToolkitError
-from topologies.hosts.container_code import pack
 
 BACKUP_JOBS = (
     "topologies.backup.agent.main",

@@ -7,9 +7,9 @@ import pytest
 from docker.errors import APIError
 
 from tests.unit.stack.test_runs import ended_run
+from topologies.docker.containers import owned_objects
+from topologies.docker.containers.owned_objects import PURPOSE, RUN, STACK, labels, remove_abandoned, remove_own
 from topologies.errors import CheckFailed
-from topologies.hosts import owned_objects
-from topologies.hosts.owned_objects import PURPOSE, RUN, STACK, labels, remove_abandoned, remove_own
 
 
 class Engine:

@@ -5,7 +5,7 @@ import tarfile
 
 import pytest
 
-from topologies.hosts.unpack import unpack_files
+from topologies.docker.containers.unpack import unpack_files
 
 
 def archive_of(*entries):

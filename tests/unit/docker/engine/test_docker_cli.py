@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from topologies.docker.engine.docker_cli import docker_command, require_no_other_context
 from topologies.errors import InvalidInput
-from topologies.hosts.docker_cli import docker_command, require_no_other_context
 from topologies.paths import PACKAGE
 from topologies.spec.host_names import LOCAL_HOST
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from docker.errors import NotFound
 
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
 from topologies.spec.host_names import LOCAL_HOST
 
 

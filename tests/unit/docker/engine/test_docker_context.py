@@ -8,11 +8,11 @@ from unittest.mock import patch
 import pytest
 
 from tests.docker_config import add_context, configure
+from topologies.docker.engine import docker_context, engine_affinity
+from topologies.docker.engine.docker_client import address_of
+from topologies.docker.engine.docker_context import DEFAULT_ADDRESS, use_docker_context
+from topologies.docker.engine.engine_affinity import follow_stacks, forget_engine, record_engine
 from topologies.errors import InvalidInput, Unreachable
-from topologies.hosts import docker_context, engine_affinity
-from topologies.hosts.docker_client import address_of
-from topologies.hosts.docker_context import DEFAULT_ADDRESS, use_docker_context
-from topologies.hosts.engine_affinity import follow_stacks, forget_engine, record_engine
 from topologies.provision.resources import provider_engine
 from topologies.spec.fields.stack import Spec
 

@@ -1,6 +1,6 @@
 from unittest.mock import Mock
 
-from topologies.hosts.engine_state import read_state
+from topologies.docker.engine.engine_state import read_state
 
 
 def listed(state: str, **ports: int) -> dict[str, object]:

@@ -3,7 +3,7 @@
 import socket
 from ipaddress import IPv4Network
 
-from topologies.hosts.host_network import Route, first_routes, listening, parse_listeners, parse_routes
+from topologies.docker.engine.host_network import Route, first_routes, listening, parse_listeners, parse_routes
 
 TABLE = """  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode
    0: 0100007F:32D2 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 1 1 0 100 0 0 10 0

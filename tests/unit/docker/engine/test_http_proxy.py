@@ -11,10 +11,10 @@ from unittest.mock import patch
 import pytest
 
 from tests.docker_config import configure
-from topologies.hosts.container import ContainerDescription, run_command
-from topologies.hosts.docker_client import docker_client
-from topologies.hosts.docker_context import use_docker_context
-from topologies.hosts.http_proxy import bypass_variables
+from topologies.docker.containers.container import ContainerDescription, run_command
+from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.engine.docker_context import use_docker_context
+from topologies.docker.engine.http_proxy import bypass_variables
 
 GRPC_CALL = """
 import concurrent.futures, grpc

@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.hosts.kernel_settings import BACKLOG, HUGE_PAGES, OVERCOMMIT, SERVER_HUGE_PAGES, kernel_hints
+from topologies.docker.engine.kernel_settings import BACKLOG, HUGE_PAGES, OVERCOMMIT, SERVER_HUGE_PAGES, kernel_hints
 
 GOOD = {OVERCOMMIT: "1", HUGE_PAGES: "always [madvise] never", BACKLOG: "1024", SERVER_HUGE_PAGES: "1"}
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.hosts.podman import BRIDGE_NAME, as_docker_container, as_docker_network, with_short_tags
+from topologies.docker.engine.podman import BRIDGE_NAME, as_docker_container, as_docker_network, with_short_tags
 
 
 @pytest.mark.parametrize(

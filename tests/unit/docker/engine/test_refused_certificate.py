@@ -4,8 +4,8 @@ import ssl
 
 import pytest
 
+from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import Unreachable
-from topologies.hosts.docker_client import docker_client
 
 
 @pytest.mark.parametrize(
@@ -21,6 +21,6 @@ def test_a_refused_certificate_gets_the_reason_of_openssl(monkeypatch: pytest.Mo
             1, f"[SSL: CERTIFICATE_VERIFY_FAILED] certificate verify failed: {reason} (_ssl.c:1032)"
         )
 
-    monkeypatch.setattr("topologies.hosts.docker_client._require_listener", refuse)
+    monkeypatch.setattr("topologies.docker.engine.docker_client._require_listener", refuse)
     with pytest.raises(Unreachable, match=rf"was not accepted \({reason}\): {remedy}"):
         docker_client("tcp://127.0.0.1:2376")

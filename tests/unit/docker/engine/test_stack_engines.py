@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import inventory_of
+from topologies.docker.engine import stack_engines as module
+from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import Unreachable
-from topologies.hosts import stack_engines as module
-from topologies.hosts.stack_engines import StackEngines
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 SPREAD = inventory_of("cluster", tls="required", hosts=HOSTS)

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.hosts.images.deployed_image import deployed_image_id
+from topologies.docker.images.deployed_image import deployed_image_id
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"192.0.2.{number}"} for number, name in enumerate("abc", 1)}
 

@@ -10,11 +10,11 @@ from docker.errors import APIError, ImageNotFound
 
 from tests.docker_config import configure
 from tests.unit.clock import FakeClock
-from topologies import waiting
+from topologies.docker.images import debian_archive
+from topologies.docker.images.debian_archive import Archive, download
+from topologies.docker.images.provide import provide_image
 from topologies.errors import Unreachable
-from topologies.hosts.images import debian_archive
-from topologies.hosts.images.debian_archive import Archive, download
-from topologies.hosts.images.provide import provide_image
+from topologies.util import waiting
 
 
 @pytest.fixture(autouse=True)

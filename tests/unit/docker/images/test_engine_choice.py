@@ -4,15 +4,15 @@ from types import SimpleNamespace
 
 import pytest
 
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundVolume
+from topologies.docker.images import engine_choice, node_images
+from topologies.docker.images.engine_choice import FormerEngine, former_engine, with_engine
+from topologies.docker.images.image_facts import ImageFacts, parse_facts
 from topologies.errors import InvalidInput, Unreachable
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
-from topologies.hosts.images import engine_choice, node_images
-from topologies.hosts.images.engine_choice import FormerEngine, former_engine, with_engine
-from topologies.hosts.images.image_facts import ImageFacts, parse_facts
-from topologies.modules.known import Uncategorised
 from topologies.provision.resources import stack_images
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
+from topologies.spec.modules.known import Uncategorised
 from topologies.stack.kept import CONVERGENCE_TYPE
 
 BUILT = "redis-topologies/node:"

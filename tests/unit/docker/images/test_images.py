@@ -8,13 +8,13 @@ from unittest.mock import MagicMock
 import pytest
 from docker.errors import APIError, ImageNotFound
 
+from topologies.docker.images import image_build
+from topologies.docker.images import provide as images
+from topologies.docker.images.debian_root import base_packages
+from topologies.docker.images.downloads import without_logins
+from topologies.docker.images.image_recipes import AGENT_LIBRARIES, HELPERS, recipe_of
+from topologies.docker.images.provide import provide_image
 from topologies.errors import Unreachable
-from topologies.hosts.images import image_build
-from topologies.hosts.images import provide as images
-from topologies.hosts.images.debian_root import base_packages
-from topologies.hosts.images.downloads import without_logins
-from topologies.hosts.images.image_recipes import AGENT_LIBRARIES, HELPERS, recipe_of
-from topologies.hosts.images.provide import provide_image
 from topologies.paths import CLIENT_DOCKERFILE
 from topologies.plan.nodes import CLIENT_IMAGE
 

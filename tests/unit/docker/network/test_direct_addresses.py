@@ -8,10 +8,10 @@ import pytest
 
 from tests.program.test_components import plan_of
 from topologies.commands.connection import summary
+from topologies.docker.engine.host_network import Route
+from topologies.docker.network import direct_addresses
+from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.errors import Unreachable
-from topologies.hosts import direct_addresses
-from topologies.hosts.direct_addresses import fastest_connection
-from topologies.hosts.host_network import Route
 from topologies.plan import outputs
 from topologies.stack.inventory import Inventory
 

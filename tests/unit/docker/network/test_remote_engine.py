@@ -5,9 +5,9 @@ import socket
 import pytest
 
 from topologies.backup.restore import rehearsal
+from topologies.docker.network import remote_engine
+from topologies.docker.network.remote_engine import is_engine_remote, tunnel
 from topologies.errors import Unreachable
-from topologies.hosts import remote_engine
-from topologies.hosts.remote_engine import is_engine_remote, tunnel
 
 HANG_SECONDS = 30
 

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.states import resource, state_of
-from topologies.hosts import state_guard
-from topologies.hosts.state_guard import OlderState, StateGuard
+from topologies.docker.state import state_guard
+from topologies.docker.state.state_guard import OlderState, StateGuard
 from topologies.security.password_generations import password_hash
 from topologies.stack.generation import Generation
 from topologies.stack.state_copy import StateCopy

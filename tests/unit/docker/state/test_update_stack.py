@@ -9,9 +9,9 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from tests.unit.projects import checkout
+from topologies.docker.state import update_stack as module
+from topologies.docker.state.update_stack import update_stack
 from topologies.errors import Busy, Unreachable
-from topologies.hosts import update_stack as module
-from topologies.hosts.update_stack import update_stack
 from topologies.stack import absent_hosts
 from topologies.stack.lock import UPDATE
 from topologies.stack.stack import Stack

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from topologies.hosts.engine_state import NO_LEADER
-from topologies.hosts.host_check import HostFacts, find_host_problems, seconds_ahead
-from topologies.hosts.network_probe import LARGE
+from topologies.docker.engine.engine_state import NO_LEADER
+from topologies.docker.swarm.host_check import HostFacts, find_host_problems, seconds_ahead
+from topologies.docker.swarm.network_probe import LARGE
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.spec.fields.stack import Spec

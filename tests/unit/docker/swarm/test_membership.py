@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
+from topologies.docker.swarm import membership
+from topologies.docker.swarm.membership import outdated_members, remove_host, removed_hosts
 from topologies.errors import CheckFailed, Unreachable
-from topologies.hosts import swarm
-from topologies.hosts.swarm import outdated_members, remove_host, removed_hosts
 from topologies.spec.fields.stack import HostSpec
 
 
@@ -40,8 +40,8 @@ def forget(monkeypatch: pytest.MonkeyPatch, addresses: dict[str, str], host: Hos
         info=lambda: {"Swarm": {"NodeID": "a", "ControlAvailable": True, "Cluster": {"ID": "swarm"}}},
         api=SimpleNamespace(nodes=lambda: members),
     )
-    monkeypatch.setattr(swarm, "clients_or_errors", lambda _: {"a": client, "b": Unreachable("timed out")})
-    monkeypatch.setattr(swarm, "_remove", lambda _client, one: removed.append(one["ID"]))
+    monkeypatch.setattr(membership, "clients_or_errors", lambda _: {"a": client, "b": Unreachable("timed out")})
+    monkeypatch.setattr(membership, "_remove", lambda _client, one: removed.append(one["ID"]))
     remove_host({name: HOSTS[name] for name in "ab"}, host)
     return removed
 
@@ -70,7 +70,7 @@ def test_a_lost_host_that_the_swarm_knows_by_another_address_is_not_taken_for_fo
     ],
 )
 def test_settings_that_rule_a_swarm_out_are_found(info, state, expected):
-    assert swarm.settings_against_swarm({**info, "Swarm": {"LocalNodeState": state}}) == expected
+    assert membership.settings_against_swarm({**info, "Swarm": {"LocalNodeState": state}}) == expected
 
 
 @pytest.mark.parametrize(("members", "removed"), [(["A"], ["c"]), (["A", "C"], [])])

@@ -1,7 +1,7 @@
 import io
 import tarfile
 
-from topologies.hosts.copy_to_volume import archive
+from topologies.docker.volumes.copy_to_volume import archive
 
 
 def test_everybody_can_read_the_files_and_enter_their_folders() -> None:

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.hosts import left_volumes
-from topologies.hosts.volume_files import LEFT
+from topologies.docker.volumes import left_volumes
+from topologies.docker.volumes.volume_files import LEFT
 
 
 @pytest.mark.parametrize(

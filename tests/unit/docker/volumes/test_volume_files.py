@@ -10,9 +10,9 @@ import pytest
 from docker.errors import NotFound
 
 from tests.program.test_components import plan_of
+from topologies.docker.engine.engine_state import EngineState, FoundContainer, FoundVolume
+from topologies.docker.volumes.volume_files import READS, VOLUMES_AT_ONCE, read_from, with_unused_volumes
 from topologies.errors import Unreachable
-from topologies.hosts.engine_state import EngineState, FoundContainer, FoundVolume
-from topologies.hosts.volume_files import READS, VOLUMES_AT_ONCE, read_from, with_unused_volumes
 
 
 def archive_of(name: str, text: str) -> bytes:

@@ -10,6 +10,7 @@ from topologies.backup.restore.by_files import FileRestoreResult
 from topologies.commands.restore import as_common_data
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.data.digest import Comparison
+from topologies.docker.containers.node_containers import run_script, uptime_seconds
 from topologies.drills.faults import accidental_flush
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import LoseData, describe_restore
@@ -18,7 +19,6 @@ from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.network import CHAIN_IN, CHAIN_OUT, flap_script
 from topologies.drills.faults.node_loss import advice_for_empty_shards
 from topologies.drills.faults.process import signal_server
-from topologies.hosts.node_containers import run_script, uptime_seconds
 from topologies.stack.inventory import Access, Credentials
 
 

@@ -10,9 +10,9 @@ from topologies.drills.faults import planned_change
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.planned_change import Reshard
-from topologies.reshard.move_slots import MoveResult
-from topologies.reshard.proposal import Unfinished
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.move_slots import MoveResult
+from topologies.operations.reshard.proposal import Unfinished
+from topologies.operations.reshard.slot_plan import Move
 from topologies.stack.inventory import Access, Credentials
 
 HOME = {slot: f"node-{1 + slot % 3}-1" for slot in range(12)}

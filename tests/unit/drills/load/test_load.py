@@ -19,6 +19,7 @@ from redis.crc import key_slot
 from tests.unit.clock import FakeClock, StopAfter
 from tests.unit.observations import inventory_of
 from tests.waiting import wait_until
+from topologies.docker.containers import owned_objects
 from topologies.drills.events import CHUNK, CpuWait, FinalRead, Lane, Operation, Record, Reserve, Shed, Stall, decode
 from topologies.drills.history import parse
 from topologies.drills.load.client_agent import ClientAgent
@@ -32,7 +33,6 @@ from topologies.drills.load.process_settings import ClientSettings, DataNode, La
 from topologies.drills.load.requests import classify, error_name, last_request, track_requests
 from topologies.drills.load.role_watcher import VIEW_LINES_PER_SECOND, node_flags, period_seconds, replicas_in_sync, view_turns
 from topologies.errors import UsageError
-from topologies.hosts import owned_objects
 
 SETTINGS = ClientSettings("r1", "cluster", (DataNode("node-1-1", "10.0.0.1", 6379),), "app", "secret-word", read_every=0)
 SMALLER = "ERR The ID specified in XADD is equal or smaller than the target stream top item"

@@ -7,13 +7,14 @@ from typing import Any, Self
 import pytest
 
 from tests.unit.observations import inventory_of
+from topologies.docker.containers import owned_objects
+from topologies.docker.engine import stack_engines
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
 from topologies.drills.history import HistoryFile
 from topologies.drills.load import processes
 from topologies.drills.load.launcher import LoadFailed
 from topologies.drills.load.load_plan import Load
 from topologies.drills.load.processes import LoadRequest, start_load
-from topologies.hosts import owned_objects, stack_engines
 from topologies.stack.inventory import Access, Credentials
 
 

@@ -9,11 +9,11 @@ import pytest
 
 from tests.unit.health.simulated_stack import Refusal, SimulatedShards, SimulatedStack, Violation
 from tests.unit.observations import inventory_of
-from topologies import switchover
-from topologies.health import causes, copies
-from topologies.health.diagnosis import diagnose
-from topologies.health.problem_types import StackState
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing import causes, copies
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.operations import switchover
+from topologies.remedies import Remedy
 
 STATES = 2000
 MOST_COMMANDS = 5

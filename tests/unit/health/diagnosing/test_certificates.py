@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import inventory_of, observed, primary
-from topologies.health.diagnosis import verdict
-from topologies.health.drift import certificate_drift
-from topologies.health.problem_types import StackState
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.drift import certificate_drift
 from topologies.security.certificate_lifetimes import alarm_time, renewal_time
 from topologies.servers.tls_handshake import ServedCertificate
 

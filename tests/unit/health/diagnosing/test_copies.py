@@ -6,10 +6,10 @@ import pytest
 
 from tests.unit.node.test_newer_copy import LATEST, ME, SECOND, THIRD, Node
 from tests.unit.observations import PERSISTENCE, inventory_of, server
-from topologies.health.copies import newest_first
-from topologies.health.observation import NodeState
-from topologies.health.preconditions import needs_consent
-from topologies.hosts.node_volumes import Position, Volume, parse_volume
+from topologies.docker.volumes.node_volumes import Position, Volume, parse_volume
+from topologies.health.diagnosing.copies import newest_first
+from topologies.health.diagnosing.preconditions import needs_consent
+from topologies.health.observing.observation import NodeState
 from topologies.servers.replies import Replication
 
 INVENTORY = inventory_of("replication")

@@ -18,15 +18,15 @@ from tests.unit.observations import (
     watched,
 )
 from topologies.commands._status import cause_lines
+from topologies.docker.volumes.kept_files import KeptFiles
+from topologies.docker.volumes.node_volumes import Volume
 from topologies.errors import CheckFailed
-from topologies.health.diagnosis import diagnose
-from topologies.health.drift import Drift
-from topologies.health.facts import Facts
-from topologies.health.preconditions import require_rotatable
-from topologies.health.problem_types import StackState
-from topologies.hosts.kept_files import KeptFiles
-from topologies.hosts.node_volumes import Volume
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.preconditions import require_rotatable
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.drift import Drift
+from topologies.health.observing.facts import Facts
+from topologies.remedies import Remedy
 from topologies.repair.plan import plan_convergence
 
 REPLICATION, SENTINEL = inventory_of("replication"), inventory_of("sentinel")

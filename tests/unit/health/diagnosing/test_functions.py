@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from tests.unit.observations import formed, inventory_of, observed
-from topologies.health.functions import library_differences
+from topologies.health.diagnosing.functions import library_differences
 
 CLUSTER = inventory_of("cluster")
 

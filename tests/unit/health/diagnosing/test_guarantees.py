@@ -5,10 +5,10 @@ import pytest
 from tests.unit.cluster_views import formed as simulated
 from tests.unit.cluster_views import refresh
 from tests.unit.observations import blank_member, formed, grouped, identifier, inventory_of, observed, with_line
-from topologies.health.diagnosis import diagnose, verdict
-from topologies.health.facts import Facts
-from topologies.health.guarantees import failover_problems, host_loss_problems, lacks_voters
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing.diagnosis import diagnose, verdict
+from topologies.health.diagnosing.guarantees import failover_problems, host_loss_problems, lacks_voters
+from topologies.health.observing.facts import Facts
+from topologies.remedies import Remedy
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 ON_HOSTS = inventory_of("cluster", tls="required", hosts=HOSTS)

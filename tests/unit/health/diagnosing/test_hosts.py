@@ -1,10 +1,10 @@
 """A host that is down, and one that would take the majority with it."""
 
 from tests.unit.observations import formed, grouped, inventory_of, observed, primary, replica
-from topologies.health.diagnosis import verdict
-from topologies.health.hosts import majority_warnings, shared_hosts, silent_hosts
-from topologies.health.problems import find_problems
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts, silent_hosts
+from topologies.health.diagnosing.problems import find_problems
+from topologies.remedies import Remedy
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 SPREAD = inventory_of("sentinel", tls="required", hosts=HOSTS)

@@ -7,10 +7,11 @@ import pytest
 from tests.unit.cluster_views import formed, refresh
 from tests.unit.observations import blank, inventory_of, observed, replica
 from topologies.backup.docker_objects import home_volume
-from topologies.health.diagnosis import diagnose
-from topologies.health.facts import Facts
-from topologies.health.lost_shards import BACKUP_HOME, continued_restore, lost_shards
-from topologies.hosts.node_volumes import Volume
+from topologies.docker.volumes.node_volumes import Volume
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.lost_shards import continued_restore, lost_shards
+from topologies.health.observing.backups import BACKUP_HOME
+from topologies.health.observing.facts import Facts
 
 RESTORE = "redis-topologies restore --stack shop"
 UP = "redis-topologies up --stack shop"

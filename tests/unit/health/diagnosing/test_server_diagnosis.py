@@ -22,10 +22,10 @@ from tests.unit.observations import (
     watched,
     with_line,
 )
-from topologies.health.diagnosis import Diagnosis, verdict
-from topologies.health.node_summary import node_health
-from topologies.health.observation import NodeState, lag_bytes
-from topologies.health.problem_types import StackState
+from topologies.health.diagnosing.diagnosis import Diagnosis, verdict
+from topologies.health.diagnosing.node_summary import node_health
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing.observation import NodeState, lag_bytes
 from topologies.servers.replies import OpenSlot, SentinelEntry
 from topologies.stack.inventory import Inventory
 

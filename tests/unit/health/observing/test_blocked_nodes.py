@@ -5,13 +5,13 @@ from collections import Counter
 import pytest
 
 from tests.unit.observations import inventory_of, observed, replica, replicated
-from topologies.health import blocked_nodes
-from topologies.health.blocked_nodes import clients_in
-from topologies.health.diagnosis import diagnose
-from topologies.health.facts import Facts
-from topologies.health.observation import NodeState
-from topologies.health.problem_types import StackState
-from topologies.next_steps import Remedy
+from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.problem_types import StackState
+from topologies.health.observing import blocked_nodes
+from topologies.health.observing.blocked_nodes import clients_in
+from topologies.health.observing.facts import Facts
+from topologies.health.observing.observation import NodeState
+from topologies.remedies import Remedy
 
 TABLE = """\
   sl  local_address rem_address   st

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.health.drift import Drift, parameter_drift
-from topologies.health.parameters import declared_parameters
-from topologies.hosts.container_comparison import declared_container, live_container
-from topologies.next_steps import Remedy
+from topologies.docker.containers.container_comparison import declared_container, live_container
+from topologies.health.observing.drift import Drift, parameter_drift
+from topologies.health.observing.parameters import declared_parameters
 from topologies.node.engine_defaults import undeclared
+from topologies.remedies import Remedy
 from topologies.security.acl_rules import DATA_NODES
 from topologies.servers.acl_users import User, declared_user, live_user, user_problems
 from topologies.spec.acl_syntax import allowed_commands

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from tests.unit.observations import blank_member, formed, grouped, inventory_of, observed, primary, replicated, with_line
-from topologies.health.observation import NodeState
-from topologies.health.shards import live_shard_of, live_shards
+from topologies.health.observing.observation import NodeState
+from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.stack.inventory import Inventory
 
 CLUSTER = inventory_of("cluster")

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.cluster_views import formed, refresh, seen
 from tests.unit.observations import silent
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.slots import cluster_slots, require_all_slots
+from topologies.health.observing.slots import cluster_slots, require_all_slots
 from topologies.servers.replies import SLOT_COUNT, OpenSlot
 
 

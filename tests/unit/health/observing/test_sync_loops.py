@@ -7,9 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from tests.unit.observations import inventory_of, observed, primary, replica
-from topologies.converge import looping_replicas
-from topologies.health.sync_loops import loop_in, out_of_sync
-from topologies.hosts.node_logs import LogLine
+from topologies.docker.containers.node_logs import LogLine
+from topologies.health.observing.sync_loops import loop_in, out_of_sync
+from topologies.operations.converge import looping_replicas
 
 INVENTORY = inventory_of("replication", replicas=1)
 PRIMARY, REPLICA = INVENTORY.data_nodes

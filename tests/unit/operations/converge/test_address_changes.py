@@ -4,7 +4,7 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from tests.unit.spec.test_checks import SPREAD
-from topologies.converge.address_changes import address_changes
+from topologies.operations.converge.address_changes import address_changes
 
 ANNOUNCING = {**SPREAD, "network": {"announce_hosts": True}}
 

@@ -19,11 +19,18 @@ from tests.unit.observations import (
     with_line,
 )
 from tests.unit.simulated_servers import SimulatedCluster
-from topologies.converge.actions import Decision
-from topologies.converge.cluster import MEETING_MS_PER_LINK, MOST_HANDSHAKES, SETTLE, decide_cluster, planned_slots, shard_primary
 from topologies.errors import CheckFailed, NotOurs
-from topologies.health.observation import NodeState
-from topologies.health.slots import cluster_slots
+from topologies.health.observing.observation import NodeState
+from topologies.health.observing.slots import cluster_slots
+from topologies.operations.converge.actions import Decision
+from topologies.operations.converge.cluster import (
+    MEETING_MS_PER_LINK,
+    MOST_HANDSHAKES,
+    SETTLE,
+    decide_cluster,
+    planned_slots,
+    shard_primary,
+)
 from topologies.servers.replies import ClusterNode, Slots, slot_total, uncovered
 from topologies.stack.inventory import Inventory
 

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.unit.observations import foreign, formed, inventory_of, observed, replicated
-from topologies.converge.actions import CONFIRMED, Action, Decision, Wait
-from topologies.converge.converge import _Memory, _timed_out, default_seconds, refuse_strangers
 from topologies.errors import CheckFailed, NotOurs, Unreachable
+from topologies.operations.converge.actions import CONFIRMED, Action, Decision, Wait
+from topologies.operations.converge.converge import _Memory, _timed_out, default_seconds, refuse_strangers
 
 CLUSTER = inventory_of("cluster")
 REPLICATION = inventory_of("replication")

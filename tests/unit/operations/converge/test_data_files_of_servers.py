@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.converge.data_files import files
+from topologies.operations.converge.data_files import files
 
 
 @pytest.mark.parametrize(

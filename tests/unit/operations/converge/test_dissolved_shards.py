@@ -1,7 +1,7 @@
 """Shards whose nodes have all become replicas of other shards."""
 
 from tests.unit.observations import formed, grouped, inventory_of, observed
-from topologies.converge.dissolved_shards import dissolved_shards, spare_replica
+from topologies.operations.converge.dissolved_shards import dissolved_shards, spare_replica
 
 SHOP = inventory_of("cluster")
 OWN = {node.name: f"node-{node.shard}-1" for node in SHOP.data_nodes}

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.converge import encryption
+from topologies.operations.converge import encryption
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import blank, blank_member, formed, inventory_of, observed, replica, replicated, sentinel, watched
-from topologies.converge.replacement_gate import needs_convergence
+from topologies.operations.converge.replacement_gate import needs_convergence
 
 CLUSTER, REPLICATION, SENTINEL = map(inventory_of, ("cluster", "replication", "sentinel"))
 NEWCOMER = blank_member(CLUSTER, "node-1-2", "f" * 40)

@@ -21,9 +21,9 @@ from tests.unit.observations import (
     watched,
     with_line,
 )
-from topologies.converge import replacement_gate, temporary_replicas, wait_until_settled
 from topologies.errors import CheckFailed
-from topologies.health.observation import NodeState, Observation
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.operations.converge import replacement_gate, temporary_replicas, wait_until_settled
 from topologies.plan.nodes import TEMPORARY_REPLICA
 from topologies.providers import GateProvider
 from topologies.stack.inventory import Inventory

@@ -16,8 +16,9 @@ from tests.unit.observations import (
     watched,
     with_line,
 )
-from topologies.converge.actions import Decision
-from topologies.converge.leaving_nodes import (
+from topologies.health.observing.observation import ClusterView, NodeState, Observation
+from topologies.operations.converge.actions import Decision
+from topologies.operations.converge.leaving_nodes import (
     Departure,
     already_forgotten,
     decide_departure,
@@ -27,7 +28,6 @@ from topologies.converge.leaving_nodes import (
     with_extra_nodes,
     without_slots,
 )
-from topologies.health.observation import ClusterView, NodeState, Observation
 from topologies.stack.inventory import Inventory, NodeEntry
 
 FIVE, THREE = inventory_of("cluster", shards=5), inventory_of("cluster", shards=3)

@@ -6,8 +6,8 @@ import pytest
 
 from tests.unit.fake_connections import FakeFleet
 from tests.unit.observations import inventory_of
-from topologies.converge.logins import restore_logins_and_addresses, restore_users
 from topologies.errors import NotOurs, ToolkitError, Unreachable
+from topologies.operations.converge.logins import restore_logins_and_addresses, restore_users
 from topologies.servers import declared_users
 from topologies.servers.node_connections import Refused
 from topologies.stack.inventory import Access, Credentials

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.cluster_views import formed
-from topologies.converge import lost_data as module
-from topologies.converge.lost_data import DataLost, claim, new_owners, refuse_lost_data, start_empty
-from topologies.health.shards import LiveShard
+from topologies.health.observing.shards import LiveShard
+from topologies.operations.converge import lost_data as module
+from topologies.operations.converge.lost_data import DataLost, claim, new_owners, refuse_lost_data, start_empty
 
 BACKUP = (((0, 5460),), ((5461, 10921),), ((10922, 16383),))
 

@@ -9,10 +9,14 @@ import pytest
 
 from tests.unit.fake_connections import FakeFleet
 from tests.unit.observations import PERSISTENCE, inventory_of, observed, primary, replicated, server
-from topologies.converge import data_files
-from topologies.converge.append_only_file import SET_LOG_ASIDE, switch_append_only
-from topologies.converge.data_files import files, save_changes
-from topologies.converge.parameters import (
+from topologies.docker.containers.node_containers import Containers, relevant_lines
+from topologies.errors import CheckFailed
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.health.observing.parameters import differing, same
+from topologies.operations.converge import data_files
+from topologies.operations.converge.append_only_file import SET_LOG_ASIDE, switch_append_only
+from topologies.operations.converge.data_files import files, save_changes
+from topologies.operations.converge.parameters import (
     Applied,
     apply_parameters,
     databases_problem,
@@ -20,11 +24,7 @@ from topologies.converge.parameters import (
     memory_problem,
     settle_parameters,
 )
-from topologies.converge.restart_order import data_loss
-from topologies.errors import CheckFailed
-from topologies.health.observation import NodeState, Observation
-from topologies.health.parameters import differing, same
-from topologies.hosts.node_containers import Containers, relevant_lines
+from topologies.operations.converge.restart_order import data_loss
 
 INVENTORY = inventory_of("replication", parameters={"tcp-backlog": 600, "hz": 20})
 DECLARED = INVENTORY.parameters["data"]

@@ -8,10 +8,10 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies import providers
-from topologies.converge import replacement_gate
+from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health import drift
-from topologies.hosts.node_containers import Containers
+from topologies.health.observing import drift
+from topologies.operations.converge import replacement_gate
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
 from topologies.plan.outputs import inventory as inventory_data

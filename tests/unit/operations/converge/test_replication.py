@@ -20,11 +20,11 @@ from tests.unit.observations import (
     watched,
 )
 from tests.unit.simulated_servers import Server, SimulatedReplication
-from topologies.converge.actions import Decision
-from topologies.converge.converge import decide
-from topologies.converge.replication import decide_replication, watched_primary
 from topologies.errors import CheckFailed
-from topologies.health.observation import PLACEHOLDER, NodeState
+from topologies.health.observing.observation import PLACEHOLDER, NodeState
+from topologies.operations.converge.actions import Decision
+from topologies.operations.converge.converge import decide
+from topologies.operations.converge.replication import decide_replication, watched_primary
 from topologies.stack.inventory import Inventory
 
 REPLICATION = inventory_of("replication")

@@ -16,15 +16,15 @@ from tests.unit.observations import (
     watched,
     with_line,
 )
-from topologies.converge.restart_order import (
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.observation import NodeState
+from topologies.operations.converge.restart_order import (
     data_in_memory_only,
     data_loss,
     newer_replicas,
     next_to_stop,
     unsafe_to_stop,
 )
-from topologies.health.observation import NodeState
-from topologies.health.problems import shape_problems
 
 CLUSTER = inventory_of("cluster")
 REPLICATION = inventory_of("replication")

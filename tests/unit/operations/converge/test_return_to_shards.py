@@ -4,8 +4,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.unit.observations import formed, grouped, inventory_of, observed
-from topologies.converge.return_to_shards import MOST_ROUNDS, next_returns, next_spare_return
-from topologies.health.hosts import shared_hosts
+from topologies.health.diagnosing.hosts import shared_hosts
+from topologies.operations.converge.return_to_shards import MOST_ROUNDS, next_returns, next_spare_return
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abc", start=1)}
 STACK = inventory_of("cluster", tls="required", replicas=2, hosts=HOSTS)

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from tests.unit.observations import inventory_of, observed, replicated, silent
-from topologies.converge import scaling
-from topologies.converge.leaving_nodes import Change
 from topologies.errors import CheckFailed, Unreachable
+from topologies.operations.converge import scaling
+from topologies.operations.converge.leaving_nodes import Change
 from topologies.stack.inventory import Access, Credentials
 
 SENTINEL, REPLICATION = inventory_of("sentinel"), inventory_of("replication")

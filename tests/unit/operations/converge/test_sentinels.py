@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from tests.unit.observations import inventory_of, observed, sentinel, silent, watched
-from topologies.converge.actions import Decision, PasswordOf, _resolved
-from topologies.converge.sentinels import decide_sentinels
-from topologies.health.observation import NodeState
+from topologies.health.observing.observation import NodeState
+from topologies.operations.converge.actions import Decision, PasswordOf, _resolved
+from topologies.operations.converge.sentinels import decide_sentinels
 from topologies.servers.replies import SentinelEntry
 from topologies.stack.inventory import Credentials
 

@@ -7,10 +7,10 @@ from typing import Any, cast
 import pytest
 
 from tests.unit.observations import foreign, formed, identifier, inventory_of, observed, replicated, silent, with_line
-from topologies.converge.silent_nodes import SILENT_SECONDS, SilentNodes, given_up
+from topologies.docker.containers.node_containers import Containers, share_of
 from topologies.errors import Unreachable
-from topologies.health.observation import NodeState
-from topologies.hosts.node_containers import Containers, share_of
+from topologies.health.observing.observation import NodeState
+from topologies.operations.converge.silent_nodes import SILENT_SECONDS, SilentNodes, given_up
 from topologies.stack.inventory import Inventory, NodeEntry
 
 CLUSTER = inventory_of("cluster", shards=3, replicas=1)

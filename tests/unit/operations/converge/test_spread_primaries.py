@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.unit.observations import formed, inventory_of, observed
-from topologies.health.hosts import majority_warnings
-from topologies.primary_spread import uneven_primaries
+from topologies.health.diagnosing.hosts import majority_warnings
+from topologies.operations.primary_spread import uneven_primaries
 
 HOSTS = {name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}"} for number, name in enumerate("abcd", start=1)}
 

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import blank, inventory_of, observed, replica, server, watched
-from topologies.converge.replication import decide_replication
 from topologies.errors import CheckFailed
-from topologies.health.preconditions import require_successor
+from topologies.health.diagnosing.preconditions import require_successor
+from topologies.operations.converge.replication import decide_replication
 
 STACK = inventory_of("replication")
 LOST = STACK.node("node-1").address

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from tests.unit.provision.test_conflicts import OWNER, engine_with, standing
-from topologies.converge import temporary_replicas
-from topologies.converge.leaving_nodes import Change
-from topologies.converge.temporary_replicas import Surge, with_temporary_replicas
-from topologies.hosts.node_containers import like
+from topologies.docker.containers.node_containers import like
+from topologies.operations.converge import temporary_replicas
+from topologies.operations.converge.leaving_nodes import Change
+from topologies.operations.converge.temporary_replicas import Surge, with_temporary_replicas
 from topologies.plan.addresses import addressing
 from topologies.plan.config_files import stack_files
 from topologies.plan.nodes import TEMPORARY_REPLICA, Plan, make_plan

@@ -1,8 +1,8 @@
 """The commands for engines that move whole slots."""
 
 from tests.unit.cluster_views import formed, seen
-from topologies.reshard import atomic_migration
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard import atomic_migration
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.slot_keys import Size
 
 

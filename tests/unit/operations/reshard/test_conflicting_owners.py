@@ -1,8 +1,8 @@
 """Slots that others move, and marks that a failover made wrong."""
 
 from tests.unit.cluster_views import formed, refresh, seen
-from topologies.reshard.conflicting_owners import moved_by_others, outdated_marks
-from topologies.reshard.journal import JournalEntry
+from topologies.operations.reshard.conflicting_owners import moved_by_others, outdated_marks
+from topologies.operations.reshard.journal import JournalEntry
 from topologies.servers.replies import SLOT_COUNT, OpenSlot
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from topologies.reshard.cost import Headroom, estimated_seconds, memory_problems
-from topologies.reshard.large_keys import MARGIN, blocking_seconds, large_from_bytes, needed_node_timeout, problems
-from topologies.reshard.slot_plan import Move, total
+from topologies.operations.reshard.cost import Headroom, estimated_seconds, memory_problems
+from topologies.operations.reshard.large_keys import MARGIN, blocking_seconds, large_from_bytes, needed_node_timeout, problems
+from topologies.operations.reshard.slot_plan import Move, total
 from topologies.servers.slot_keys import LargeKey, Size
 
 

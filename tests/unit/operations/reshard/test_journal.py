@@ -12,10 +12,10 @@ import pytest
 
 from tests.unit.observations import blank_member, formed, inventory_of, observed, replicated, silent
 from topologies.errors import Busy, InvalidInput
-from topologies.reshard import journal as module
-from topologies.reshard.journal import LOCK, Journal, JournalEntry, discard_restored, no_moves
-from topologies.reshard.lease import KEY
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard import journal as module
+from topologies.operations.reshard.journal import LOCK, Journal, JournalEntry, discard_restored, no_moves
+from topologies.operations.reshard.lease import KEY
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.node_connections import Refused
 from topologies.stack.inventory import NodeEntry
 from topologies.stack.runs import Run, this_run

@@ -10,12 +10,12 @@ import pytest
 from tests.unit.cluster_views import formed
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
-from topologies.health.slots import cluster_slots
-from topologies.reshard import key_mover as module
-from topologies.reshard.key_mover import MOVERS_PER_SOURCE, KeyMover, Progress
-from topologies.reshard.slot_groups import groups_of
-from topologies.reshard.slot_plan import Move
-from topologies.reshard.throttle import Limits
+from topologies.health.observing.slots import cluster_slots
+from topologies.operations.reshard import key_mover as module
+from topologies.operations.reshard.key_mover import MOVERS_PER_SOURCE, KeyMover, Progress
+from topologies.operations.reshard.slot_groups import groups_of
+from topologies.operations.reshard.slot_plan import Move
+from topologies.operations.reshard.throttle import Limits
 from topologies.servers.slot_keys import KeyBatch, Size
 from topologies.stack.inventory import Access, Credentials
 

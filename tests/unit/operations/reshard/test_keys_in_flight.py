@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from topologies.errors import Unreachable
-from topologies.reshard.keys_in_flight import COPIED_BYTES, HEADER, KeyCopy, await_replicated, copies_in, read_command
+from topologies.operations.reshard.keys_in_flight import COPIED_BYTES, HEADER, KeyCopy, await_replicated, copies_in, read_command
 from topologies.servers.slot_keys import KeyBatch
 
 

@@ -2,7 +2,7 @@
 
 from collections import deque
 
-from topologies.reshard.migrate import LEAST_KEYS, estimated_seconds, take_burst
+from topologies.operations.reshard.migrate import LEAST_KEYS, estimated_seconds, take_burst
 from topologies.servers.slot_keys import KeyBatch
 
 

@@ -8,12 +8,12 @@ import pytest
 
 from tests.unit.cluster_views import formed, refresh, seen
 from topologies.errors import Busy, Undetermined, Unreachable
-from topologies.reshard import arrivals as arrivals_module
-from topologies.reshard import move_slots as module
-from topologies.reshard.description import outcome
-from topologies.reshard.move_slots import _Run
-from topologies.reshard.slot_plan import Move
-from topologies.reshard.throttle import Limits
+from topologies.operations.reshard import arrivals as arrivals_module
+from topologies.operations.reshard import move_slots as module
+from topologies.operations.reshard.description import outcome
+from topologies.operations.reshard.move_slots import _Run
+from topologies.operations.reshard.slot_plan import Move
+from topologies.operations.reshard.throttle import Limits
 from topologies.servers.replies import SLOT_COUNT
 from topologies.servers.slot_keys import Size
 from topologies.stack.inventory import Access, Credentials

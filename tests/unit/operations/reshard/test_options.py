@@ -8,12 +8,12 @@ from typer.testing import CliRunner
 from tests.unit.observations import inventory_of
 from topologies.commands.reshard import app, confirm_cost, limits
 from topologies.errors import UsageError
+from topologies.operations.reshard.cost import estimated_seconds
+from topologies.operations.reshard.proposal import Proposal
+from topologies.operations.reshard.slot_groups import groups_of
+from topologies.operations.reshard.slot_plan import Move
+from topologies.operations.reshard.throttle import Limits
 from topologies.provision.lifecycle.confirmation import Declined
-from topologies.reshard.cost import estimated_seconds
-from topologies.reshard.proposal import Proposal
-from topologies.reshard.slot_groups import groups_of
-from topologies.reshard.slot_plan import Move
-from topologies.reshard.throttle import Limits
 from topologies.servers.slot_keys import Size
 
 MOVE = Move("a", "x", tuple(range(100)))

@@ -5,7 +5,7 @@ import pytest
 from tests.unit.cluster_views import formed, refresh, seen
 from topologies.commands.reshard import parse_weights
 from topologies.errors import InvalidInput, UsageError
-from topologies.reshard.proposal import weights_for
+from topologies.operations.reshard.proposal import weights_for
 
 
 def test_weights_are_given_by_node_or_by_shard_and_are_1_otherwise() -> None:

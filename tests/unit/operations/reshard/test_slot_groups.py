@@ -1,7 +1,7 @@
 """How moves are cut into groups."""
 
-from topologies.reshard.slot_groups import GROUP_BYTES, GROUP_KEYS, GROUP_SLOTS, alternate_targets, groups_of
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_groups import GROUP_BYTES, GROUP_KEYS, GROUP_SLOTS, alternate_targets, groups_of
+from topologies.operations.reshard.slot_plan import Move
 from topologies.servers.slot_keys import Size
 
 

@@ -6,8 +6,8 @@ import pytest
 
 from tests.unit.cluster_views import formed, seen
 from topologies.errors import Unreachable
-from topologies.reshard.slot_ownership import assign
-from topologies.reshard.slot_plan import Move
+from topologies.operations.reshard.slot_ownership import assign
+from topologies.operations.reshard.slot_plan import Move
 from topologies.stack.inventory import Access, Credentials
 
 SLOTS = (7, 8)

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from topologies.errors import InvalidInput
-from topologies.reshard.slot_plan import TOLERANCE, Move, moves_to, plan_moves
+from topologies.operations.reshard.slot_plan import TOLERANCE, Move, moves_to, plan_moves
 from topologies.servers.replies import SLOT_COUNT, ranges_of, slots_in
 from topologies.servers.slot_keys import Size
 

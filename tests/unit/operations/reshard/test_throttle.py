@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.reshard.throttle import EXCHANGE_SECONDS, LEAST_SHARE, WINDOW, ClientWaits, Limits, SourceThrottle
+from topologies.operations.reshard.throttle import EXCHANGE_SECONDS, LEAST_SHARE, WINDOW, ClientWaits, Limits, SourceThrottle
 
 LIMITS = Limits(stall_seconds=0.005)
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 
-from topologies.rotation.old_password_use import OldPasswordUse, client_fields, count
+from topologies.operations.rotation.old_password_use import OldPasswordUse, client_fields, count
 from topologies.servers.probe_login import PROBE
 
 NOW = datetime(2026, 12, 18, 12, tzinfo=UTC)

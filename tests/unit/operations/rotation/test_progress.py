@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from tests.unit.observations import inventory_of
-from topologies.rotation.progress import authority_warning, describe, is_unfinished
+from topologies.operations.rotation.progress import authority_warning, describe, is_unfinished
 from topologies.security.certificate_authority import AUTHORITY_LIFE, new_authority
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotation, Rotations
 from topologies.stack.inventory import Inventory, Login

@@ -8,7 +8,7 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.errors import Busy, CheckFailed, UsageError
-from topologies.rotation import rotate_secrets
+from topologies.operations.rotation import rotate_secrets
 from topologies.security.certificate_authority import AUTHORITY_LIFE, new_authority
 from topologies.security.password_generations import credentials, is_current
 from topologies.security.rotation_phases import Rotation, Rotations, parse

@@ -7,9 +7,9 @@ import pytest
 
 from tests.unit.observations import inventory_of
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.observation import NodeState, Observation
-from topologies.rotation.renewal import require_lasting
-from topologies.rotation.schedule import what_is_due
+from topologies.health.observing.observation import NodeState, Observation
+from topologies.operations.rotation.renewal import require_lasting
+from topologies.operations.rotation.schedule import what_is_due
 from topologies.security.certificate_authority import CLOCK_SKEW, new_authority
 from topologies.security.rotation_phases import NO_ROTATIONS, Rotation, Rotations
 from topologies.servers.tls_handshake import ServedCertificate

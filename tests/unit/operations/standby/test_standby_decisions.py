@@ -5,23 +5,23 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import blank, inventory_of, observed, primary, replica, sentinel, server, watched
-from topologies.converge.converge import decide
-from topologies.converge.standby_links import require_no_copy
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.health.diagnosis import diagnose, verdict
-from topologies.health.facts import Facts, OtherSite
-from topologies.health.observation import NodeState
-from topologies.health.preconditions import require_promotable
-from topologies.health.problems import shape_problems
-from topologies.promotion import obstacle
+from topologies.health.diagnosing.diagnosis import diagnose, verdict
+from topologies.health.diagnosing.preconditions import require_promotable
+from topologies.health.diagnosing.problems import shape_problems
+from topologies.health.observing.facts import Facts, OtherSite
+from topologies.health.observing.observation import NodeState
+from topologies.operations.converge.converge import decide
+from topologies.operations.converge.standby_links import require_no_copy
+from topologies.operations.promotion import obstacle
+from topologies.operations.standby.compatibility import require_compatible, require_fits_server
+from topologies.operations.standby.record import Record, best_copy, knowing_last_promotion, parse_record
+from topologies.operations.standby.source import read_source
+from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.servers.replies import ConnectedReplica, Replication
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
 from topologies.spec.fields.standby import StandbyOf
-from topologies.standby.compatibility import require_compatible, require_fits_server
-from topologies.standby.record import Record, best_copy, knowing_last_promotion, parse_record
-from topologies.standby.source import read_source
-from topologies.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.throwaway.isolation import isolated
 
 SITE = {"tls": "required", "network": {"address": "192.0.2.1"}, "engine": {"version": "8.0"}}

@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from topologies.modules.known import KNOWN, Uncategorised, load_arguments, module_of_entry, module_versions, unchecked
 from topologies.paths import NODE_SCRIPTS
+from topologies.spec.modules.known import KNOWN, Uncategorised, load_arguments, module_of_entry, module_versions, unchecked
 
 
 def described(name, flags, categories=(), subcommands=()):

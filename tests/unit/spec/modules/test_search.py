@@ -4,9 +4,9 @@ import struct
 
 import pytest
 
-from topologies.modules.search import for_any_server
-from topologies.modules.search_schema import Schema, with_stored_options
-from topologies.modules.search_snapshot import DICTIONARIES, INDEXES, dictionary_names, read_sections
+from topologies.spec.modules.search import for_any_server
+from topologies.spec.modules.search_schema import Schema, with_stored_options
+from topologies.spec.modules.search_snapshot import DICTIONARIES, INDEXES, dictionary_names, read_sections
 
 RULE = [b"key_type", b"HASH", b"prefixes", [b""], b"default_score", b"1", b"indexes_all", b"true"]
 VECTOR = [b"identifier", b"v", b"attribute", b"v", b"type", b"VECTOR", b"data_type", b"FLOAT32", b"dim", 16]

@@ -2,9 +2,9 @@
 
 import pytest
 
-from topologies.pulumi_cli.history import KEPT_UPDATES
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.pulumi_cli.history import KEPT_UPDATES
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.workspace import Workspace
 
 NAMES = {
     "history": ("shop-{}.history.json", "shop-{}.checkpoint.json", "shop-{}.history.json.attrs"),

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from topologies.errors import Unreachable
-from topologies.pulumi_cli import install
-from topologies.pulumi_cli.install import find_pulumi, has_plugin, plugin_version, provide_pulumi
+from topologies.stack.pulumi_cli import install
+from topologies.stack.pulumi_cli.install import find_pulumi, has_plugin, plugin_version, provide_pulumi
 
 CLI = """#!/bin/sh
 echo "$@" >> "$CALLS"

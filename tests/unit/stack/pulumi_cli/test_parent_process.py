@@ -12,7 +12,7 @@ from tests.waiting import wait_until
 
 WORK = """
 import time
-from topologies.pulumi_cli.parent_process import end_with_parent
+from topologies.stack.pulumi_cli.parent_process import end_with_parent
 end_with_parent()
 print('ready', flush=True)
 time.sleep(60)

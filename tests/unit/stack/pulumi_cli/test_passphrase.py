@@ -2,8 +2,8 @@
 
 import pytest
 
-from topologies.pulumi_cli.failures import error_of
-from topologies.pulumi_cli.passphrase import FILE_VARIABLE, VARIABLE, default_file
+from topologies.stack.pulumi_cli.failures import error_of
+from topologies.stack.pulumi_cli.passphrase import FILE_VARIABLE, VARIABLE, default_file
 from topologies.stack.spec_project import SpecProject, built_in_folder
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from tests.unit.projects import home
 from topologies.errors import Busy, InvalidInput
-from topologies.pulumi_cli.processes import (
+from topologies.stack.pulumi_cli.processes import (
     PluginProcess,
     answers,
     end_orphaned_plugins,
@@ -22,7 +22,7 @@ from topologies.pulumi_cli.processes import (
     parse_plugin,
     process_name,
 )
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import PROJECT
 
 pytestmark = pytest.mark.skipif(not Path("/proc/self").exists(), reason="needs /proc")

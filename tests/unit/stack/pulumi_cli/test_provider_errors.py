@@ -9,7 +9,7 @@ from pulumi.dynamic.dynamic import serialize_provider
 from pulumi.runtime.proto import provider_pb2, provider_pb2_grpc
 
 from topologies import providers
-from topologies.pulumi_cli.provider_errors import provider_message
+from topologies.stack.pulumi_cli.provider_errors import provider_message
 
 PROVIDERS = [kind for name, kind in vars(providers).items() if name.endswith("Provider") and "create" in vars(kind)]
 

@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from topologies.pulumi_cli.failures import NoPassphrase
-from topologies.pulumi_cli.pulumi_stack import PulumiStack
-from topologies.pulumi_cli.state_file import SECRET, SIGNATURE, revealed
-from topologies.pulumi_cli.workspace import Workspace
+from topologies.stack.pulumi_cli.failures import NoPassphrase
+from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
+from topologies.stack.pulumi_cli.state_file import SECRET, SIGNATURE, revealed
+from topologies.stack.pulumi_cli.workspace import Workspace
 
 # Written by Pulumi, with the passphrase "open sesame".
 SALT = "v1:tDFaoAy0rPE=:v1:v/6IDX78jqn6GAnO:eLsU2qGg7iYfrn2iNesafB+i4DL2nQ=="

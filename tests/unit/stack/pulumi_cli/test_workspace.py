@@ -12,9 +12,9 @@ import pytest
 from tests.unit.projects import home
 from tests.waiting import wait_until
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
-from topologies.pulumi_cli.failures import NoPassphrase, NoStack, error_of
-from topologies.pulumi_cli.pulumi_stack import changes_in
-from topologies.pulumi_cli.terminal import exit_code, run_visibly
+from topologies.stack.pulumi_cli.failures import NoPassphrase, NoStack, error_of
+from topologies.stack.pulumi_cli.pulumi_stack import changes_in
+from topologies.stack.pulumi_cli.terminal import exit_code, run_visibly
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ def test_a_terminated_script_lets_its_child_end_in_order(tmp_path: Path) -> None
     done, ready = tmp_path / "tidied", tmp_path / "ready"
     child = f"trap 'touch {done}; exit 1' INT; touch {ready}; while :; do sleep 0.05; done"
     program = (
-        "from topologies.pulumi_cli.terminal import run_visibly; "
+        "from topologies.stack.pulumi_cli.terminal import run_visibly; "
         + f"raise SystemExit(run_visibly(['sh', '-c', {child!r}]) != -2)"
     )
     with subprocess.Popen([sys.executable, "-c", program]) as script:

@@ -1,6 +1,6 @@
 import pytest
 
-from topologies.ssh.destination import OPTIONS, Destination, parse_address, parse_arguments
+from topologies.util.ssh.destination import OPTIONS, Destination, parse_address, parse_arguments
 
 
 @pytest.mark.parametrize(

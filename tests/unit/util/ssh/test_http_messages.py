@@ -2,7 +2,7 @@ from io import BufferedReader, BytesIO
 
 import pytest
 
-from topologies.ssh.http_messages import Head, body
+from topologies.util.ssh.http_messages import Head, body
 
 MESSAGES = [
     b"GET /_ping HTTP/1.1\r\nHost: docker\r\n\r\n",

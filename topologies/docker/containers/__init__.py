@@ -1,0 +1,1 @@
+"""Describes, runs, compares and removes the containers of nodes and helpers."""

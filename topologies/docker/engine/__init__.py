@@ -1,0 +1,1 @@
+"""Finds a Docker engine, connects to it, and reads what it and its machine have."""
