@@ -27,7 +27,7 @@ from topologies.backup.restore.by_files import OPEN
 from topologies.backup.stack_backups import StackBackups
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
@@ -124,7 +124,7 @@ def _stack_with_data(scale: float) -> Iterator[Measured]:
         "parameters": {"rdbcompression": "no"},
     }
     with pulumi_stack("backup", spec) as stack, backups_of(stack.access):
-        observation = observe(stack.access)
+        observation = observe_stack(stack.access)
         replica, primary = sorted(stack.access.inventory.data_nodes, key=lambda node: observation.of(node.name).is_primary)
         made = Measured(stack, primary, replica)
         made.command("shard 1", "backup", "create", "--no-digest")

@@ -14,9 +14,9 @@ from bench.docker_run_cluster import DockerRunCluster, blank_nodes, plain_comman
 from bench.pulumi_stack import UP, pulumi_stack
 from bench.usage import Usage, measured, resources, seconds
 from topologies.errors import CheckFailed
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.problem_types import StackState
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.converge import converge
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
@@ -168,7 +168,7 @@ def _form_with_redis_cli(cluster: DockerRunCluster, access: Access) -> None:
 def _await_equal_views(access: Access) -> None:
     """Wait until every node sees the same cluster, judged by the same code for both sides."""
     deadline = time.monotonic() + AGREEMENT_SECONDS
-    while (found := verdict(observe(access), access.inventory)).state is not StackState.OK:
+    while (found := diagnose_servers(observe_stack(access), access.inventory)).state is not StackState.OK:
         if time.monotonic() > deadline:
             raise CheckFailed(f"the nodes do not agree after {AGREEMENT_SECONDS} s: {found.line}")
         time.sleep(0.02)
@@ -177,7 +177,7 @@ def _await_equal_views(access: Access) -> None:
 def _await_settled_servers(access: Access) -> None:
     """Wait until all servers have been up for 3 s: in the first 2 s after its start a primary accepts nobody."""
     deadline = time.monotonic() + AGREEMENT_SECONDS
-    while not all(node.info and node.info.uptime_seconds >= 3 for node in observe(access).nodes):
+    while not all(node.info and node.info.uptime_seconds >= 3 for node in observe_stack(access).nodes):
         if time.monotonic() > deadline:
             raise CheckFailed(f"not all servers answer after {AGREEMENT_SECONDS} s")
         time.sleep(0.1)

@@ -16,7 +16,7 @@ from bench.client_latency import with_p99
 from bench.comparison import Comparison
 from bench.usage import measured
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.slots import ClusterSlots, cluster_slots
 from topologies.operations.reshard.move_slots import Watch, carry_out
 from topologies.operations.reshard.proposal import propose
@@ -107,7 +107,7 @@ def _rows(engine: str, ours: Side, peer: Side, floors: list[float], empty_p99s: 
 
 
 def _slots(access: Access) -> ClusterSlots:
-    return cluster_slots(observe(access), access.inventory)
+    return cluster_slots(observe_stack(access), access.inventory)
 
 
 def fill(access: Access, value_bytes: int = VALUE_BYTES, keys: int = KEYS) -> None:

@@ -20,7 +20,7 @@ from tests.live.two_sites import HANG_SECONDS, SOURCE, STANDBY, Sites, promote, 
 from tests.waiting import wait_until
 from topologies.commands._command import run
 from topologies.errors import CheckFailed, ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import application_client, primary_name
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access
@@ -54,11 +54,11 @@ def writer(access: Access, node: str) -> Iterator[dict[str, float]]:
 
 def move_writes_back(sites: Sites) -> None:
     source = sites.source.access()
-    if not observe(sites.standby.access()).is_standby:
-        if not observe(source).is_standby:
+    if not observe_stack(sites.standby.access()).is_standby:
+        if not observe_stack(source).is_standby:
             wait_until(
                 "the source",
-                lambda: "" if all(node.reachable and not node.loading for node in observe(source).nodes) else "down",
+                lambda: "" if all(node.reachable and not node.loading for node in observe_stack(source).nodes) else "down",
                 HANG_SECONDS,
             )
             promote(sites.standby)

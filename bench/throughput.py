@@ -18,7 +18,7 @@ from bench.comparison import Comparison
 from bench.docker_run_cluster import docker
 from bench.encryption import server_work
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.slots import cluster_slots
 from topologies.servers.node_connections import Fleet, endpoint, plain_endpoint
 from topologies.servers.replies import info_fields
@@ -120,7 +120,7 @@ def _tags(access: Access) -> dict[str, str]:
     """For each primary a hash tag of a slot that it has."""
     if access.inventory.topology != "cluster":
         return {access.inventory.data_nodes[0].name: "bench"}
-    slots = cluster_slots(observe(access), access.inventory)
+    slots = cluster_slots(observe_stack(access), access.inventory)
     tags: dict[str, str] = {}
     for tag in map(str, count()):
         tags.setdefault(slots.owners[key_slot(tag.encode())], tag)

@@ -7,7 +7,7 @@ from typing import assert_never
 from tests.drills.seeded import Command, Group, Setting, Shell, Step
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.steady_state import current_roles
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access, NodeEntry
 
@@ -29,7 +29,7 @@ def nodes_of(group: Group, access: Access) -> tuple[NodeEntry, ...]:
         return inventory.sentinels
     if group == "data":
         return inventory.data_nodes
-    return tuple(current_roles(observe(access), inventory).group(group))
+    return tuple(current_roles(observe_stack(access), inventory).group(group))
 
 
 def seed(access: Access, steps: Iterable[Step]) -> list[Undo]:

@@ -24,7 +24,7 @@ from topologies.drills.report import journal as journals
 from topologies.drills.report.journal import worst_workload_results
 from topologies.drills.workloads.registry import NAIVE, RECIPES
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.recipes.bloom_filter import BloomFilter
 from topologies.recipes.broadcast import Channel
 from topologies.recipes.distributed_lock import FencedLock
@@ -126,7 +126,7 @@ class Applications(Playing):
         """A replica refuses every write, also one in the middle of a script."""
         access = stack.access()
         stack.wait_healthy(access, HEALTHY_SECONDS)
-        replica = next(node for node in access.inventory.data_nodes if not observe(access).of(node.name).is_primary)
+        replica = next(node for node in access.inventory.data_nodes if not observe_stack(access).of(node.name).is_primary)
         taken = []
         for word, do in steps(node_client(access, replica, user="app")).items():
             try:
@@ -227,7 +227,7 @@ class TestCluster(Applications):
         result = run_drill(stack, "crash-primary", tmp_path / "report", "--no-up", "--workload", names)
         result.failed(ExitCode.INVALID).says("leaderboard-total cannot be played", "give all one {hash tag}")
         assert keys(access) == before
-        assert all(observe(access).of(node.name).reachable for node in access.inventory.data_nodes)
+        assert all(observe_stack(access).of(node.name).reachable for node in access.inventory.data_nodes)
         assert not (tmp_path / "report").exists()
 
 
@@ -292,6 +292,6 @@ def offset(access: Access) -> int:
 
 
 def primaries(access: Access) -> list[Any]:
-    seen = observe(access)
+    seen = observe_stack(access)
     nodes = [node for node in access.inventory.data_nodes if seen.of(node.name).is_primary]
     return [node_client(access, node, decode_responses=True) for node in nodes]

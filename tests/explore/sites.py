@@ -25,7 +25,7 @@ from tests.live.harness import COMMAND_SECONDS, OWN_IMAGES, Result, Stack, build
 from tests.live.real_modules import modules_image
 from tests.live.sweep import end_updates
 from topologies.errors import Unreachable
-from topologies.health.observing.observation import NodeState, observe
+from topologies.health.observing.observation import NodeState, observe_stack
 from topologies.stack.inventory import Access, NodeEntry, parse_access
 
 LAUNCHER = """
@@ -79,7 +79,7 @@ class Site(Stack):
         states, inventory = self.running(), self.known.inventory
         nodes = tuple(node for node in inventory.nodes if states.get(node.container) == "running")
         asked = self.known.model_copy(update={"inventory": inventory.model_copy(update={"nodes": nodes})})
-        return list(observe(asked).answering) if nodes else []
+        return list(observe_stack(asked).answering) if nodes else []
 
     def primaries(self) -> list[NodeState]:
         return [node for node in self.answering() if node.is_primary and (node.cluster is None or node.cluster.slots)]

@@ -9,7 +9,7 @@ from typing import Any
 from docker.models.containers import Container
 
 from tests.live.harness import Result, engine, run
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 
@@ -42,7 +42,9 @@ class Subject:
 
     def node(self, role: str) -> str:
         """The first node that is `primary`, `replica` or `sentinel` at this moment."""
-        roles = {one.name: one.replication.role if one.replication else "sentinel" for one in observe(self.access).answering}
+        roles = {
+            one.name: one.replication.role if one.replication else "sentinel" for one in observe_stack(self.access).answering
+        }
         return next(name for name, found in roles.items() if found == role)
 
     def container(self, role: str) -> Container:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import node_client
 from topologies.stack.inventory import Access
 
@@ -43,7 +43,7 @@ def value_of(client: Any, key: bytes, module_reads: Mapping[bytes, str] | None =
 
 def contents(access: Access, module_reads: Mapping[bytes, str] | None = None) -> dict[bytes, Any]:
     """Everything on the primaries; a key that two of them hold is an error."""
-    seen, found = observe(access), {}
+    seen, found = observe_stack(access), {}
     for node in access.inventory.data_nodes:
         if not seen.of(node.name).is_primary:
             continue

@@ -15,7 +15,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.steady_state import current_slots
 from topologies.errors import ToolkitError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.spec.failure_policy import EVERYSEC, REPLICATION_IN_FLIGHT
 
@@ -32,7 +32,7 @@ class Write(NamedTuple):
 class Crashes(Outages):
     def __init__(self, stack: Stack) -> None:
         super().__init__(stack)
-        slots = current_slots(observe(self.access), self.inventory) or {1: [(0, 16383)]}
+        slots = current_slots(observe_stack(self.access), self.inventory) or {1: [(0, 16383)]}
         self.keys = {shard: _key_in(*ranges[0]) for shard, ranges in slots.items()}
         self.writes: dict[int, list[Write]] = {shard: [] for shard in slots}
         self.crashed: list[str] = []

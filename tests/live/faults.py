@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.live.harness import Stack
 from tests.waiting import wait_until
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.silent_nodes import given_up
 from topologies.plan.config_files import DATA
 from topologies.servers.node_connections import Fleet, Link, Refused
@@ -96,7 +96,7 @@ def _is_zombie(pid: int) -> bool:
 def roles(access: Access) -> dict[str, str]:
     """Who is primary and who is replica now, by node, as each node says itself."""
     found: dict[str, str] = {}
-    for node in observe(access).nodes:
+    for node in observe_stack(access).nodes:
         if node.replication is not None:
             found[node.name] = node.replication.role
     return found
@@ -115,7 +115,7 @@ def wait_until_failed(access: Access, node: str, seconds: float = 30) -> None:
     address, others = access.inventory.node(node).address, len(access.inventory.data_nodes) - 1
 
     def missing() -> str:
-        views = [state.cluster for state in observe(access).nodes if state.cluster]
+        views = [state.cluster for state in observe_stack(access).nodes if state.cluster]
         agree = sum(line.address == address and line.is_failed for view in views for line in view.others)
         return "" if agree == others else f"{agree} of {others} nodes"
 
@@ -158,7 +158,7 @@ def switch(stack: Stack, access: Access, seconds: float = 30) -> tuple[str, str]
 def answering(access: Access) -> set[str]:
     """Nodes that answer now."""
     try:
-        return {node.name for node in observe(access).answering}
+        return {node.name for node in observe_stack(access).answering}
     except ToolkitError:
         return set()
 
@@ -171,7 +171,7 @@ def hang(access: Access, node: str) -> None:
             fleet.links[node].ask("EVAL", "while true do end", 0)
 
     def missing() -> str:
-        found = given_up(observe(access), access.inventory)
+        found = given_up(observe_stack(access), access.inventory)
         return "" if found == (node,) else f"given up: {found}"
 
     wait_until(f"the cluster has given {node} up", missing, 20)

@@ -31,9 +31,9 @@ from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.provide import provide_image
 from topologies.docker.network.remove_network import NetworkInUse, remove_network
 from topologies.errors import ExitCode, InvalidInput, ToolkitError
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.problem_types import StackState
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.plan.addresses import preferred_index
 from topologies.plan.nodes import image_of
 from topologies.servers.node_connections import Fleet
@@ -360,7 +360,7 @@ class Stack:
         """Wait until every node's own view is as declared; returns the seconds that it took."""
 
         def missing() -> str:
-            found = verdict(observe(access), access.inventory)
+            found = diagnose_servers(observe_stack(access), access.inventory)
             return "" if found.state is StackState.OK else "; ".join((str(found.state), *found.reasons))
 
         return wait_until(f"stack {self.name} as declared", missing, seconds)
@@ -371,7 +371,7 @@ class Stack:
         others = [node.name for node in access.inventory.data_nodes if node.shard == shard and node.name != lost]
 
         def missing() -> str:
-            found = {name: observe(access).of(name).is_primary for name in others}
+            found = {name: observe_stack(access).of(name).is_primary for name in others}
             return "" if any(found.values()) else f"none of {', '.join(others)} is primary"
 
         return wait_until(f"a primary in place of {lost}", missing, seconds)

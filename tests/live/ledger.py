@@ -16,7 +16,7 @@ from redis.retry import Retry
 from tests.waiting import wait_until
 from topologies.drills.steady_state import with_live_shards
 from topologies.errors import ToolkitError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import TopologyClient, application_client
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
@@ -192,7 +192,7 @@ def wait_until_durable(access: Access, seconds: float = 30) -> None:
 
     An acknowledgement promises neither. Call this before a kill that must lose nothing.
     """
-    observation = observe(access)
+    observation = observe_stack(access)
     roles = {node.name: node.replication for node in observation.answering if node.replication}
     inventory = with_live_shards(access, observation).inventory  # replicas of a cluster may have moved
     nodes = tuple(inventory.node(name) for name in roles)

@@ -21,7 +21,7 @@ SLOW = Limits(bytes_per_second=300_000)
 
 def look(access: Access) -> ClusterSlots:
     with Fleet(access, access.inventory.data_nodes) as fleet:
-        return cluster_slots(observation.look(fleet, access.inventory), access.inventory)
+        return cluster_slots(observation.observe_fleet(fleet, access.inventory), access.inventory)
 
 
 def stored(access: Access, live: ClusterSlots) -> list[bytes]:

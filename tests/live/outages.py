@@ -12,7 +12,7 @@ from tests.waiting import wait_until
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.containers.unpack import unpack_files
 from topologies.docker.volumes.kept_files import list_kept_files
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import Fleet, Refused
 from topologies.util.waiting import retry
 
@@ -69,10 +69,10 @@ class Outages:
         retry(f"{name} to save", lambda: self.ask(name, "SAVE"), SETTLE_SECONDS, on=Refused)
 
     def primaries(self) -> list[str]:
-        return [node.name for node in observe(self.access).nodes if node.is_primary]
+        return [node.name for node in observe_stack(self.access).nodes if node.is_primary]
 
     def await_node(self, name: str, condition) -> None:
-        wait_until(name, lambda: "" if condition(state := observe(self.access).of(name)) else str(state), SETTLE_SECONDS)
+        wait_until(name, lambda: "" if condition(state := observe_stack(self.access).of(name)) else str(state), SETTLE_SECONDS)
 
     def write(self, prefix: str, count: int = 30) -> set[str]:
         """Offer keys to every data node, as clients with any idea of the primary would; returns those that were confirmed."""
@@ -104,7 +104,7 @@ class Outages:
 
     def unserved(self) -> set[str]:
         served = set()
-        for node in observe(self.access).nodes:
+        for node in observe_stack(self.access).nodes:
             if node.is_primary:
                 slots = node.cluster.slots if node.cluster else ((0, 16383),)
                 keys = self.ask(node.name, "KEYS", "*")

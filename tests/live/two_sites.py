@@ -16,7 +16,7 @@ from tests.live.docker_hosts import ADDRESSES, ENVIRONMENT, FOUR_HOSTS, Machines
 from tests.live.harness import Result, Stack, build_image, engine, fresh_name, run
 from tests.live.ledger import fill, missing_in
 from tests.waiting import wait_until
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import node_client
 from topologies.spec.engine_candidates import BUILD_IMAGES
 
@@ -55,7 +55,7 @@ class Sites:
         self.docker(stack, "exec", node, "sh", "-c", kill)
 
         def missing():
-            info = observe(access).of(node).info
+            info = observe_stack(access).of(node).info
             if not info and self.docker(stack, "inspect", node, "--format={{.State.Status}}").strip() == "exited":
                 self.docker(stack, "start", node)  # Docker does not restart the nodes of every topology
             return "" if info and info.run_id != before["run_id"] else "no new server"
@@ -74,7 +74,7 @@ class Sites:
             stack.wait_healthy(access, HANG_SECONDS)
 
         def links():
-            return [node.replication for access in accesses for node in observe(access).nodes if node.replication]
+            return [node.replication for access in accesses for node in observe_stack(access).nodes if node.replication]
 
         (goal,) = [link for link in links() if link.role == "primary"]
 

@@ -45,7 +45,7 @@ from tests.waiting import wait_until
 from topologies.commands._command import run as run_command
 from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.util.plural import plural
 
 STEP_SECONDS = 1200
@@ -230,7 +230,7 @@ class Soak:
         with _attempt("the outputs of the stack"):
             self._access = self._stack.access()
         with _attempt("the last states"):
-            (folder / "states.txt").write_text("\n".join(str(node) for node in observe(self._access).nodes))
+            (folder / "states.txt").write_text("\n".join(str(node) for node in observe_stack(self._access).nodes))
         with _attempt("the logs"):
             for name, text in resources.container_logs(self._stack.name).items():
                 (folder / f"{name}.log").write_text(text)

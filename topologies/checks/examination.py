@@ -9,18 +9,18 @@ from dataclasses import replace
 from topologies.docker.volumes.kept_files import REVIEW_SECONDS, list_kept_files
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.problems import find_problems
-from topologies.health.gather import gather
+from topologies.health.gather import gather_node_facts
 from topologies.health.observing.facts import Facts
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.reshard.journal import Journal
 from topologies.servers.node_connections import Fleet, link_age
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access
 
 
-def gather_sites(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+def gather_site_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     """Gather the facts of this site and of the other one. Without those, a diagnosis would miss the copy that it may have."""
-    facts = gather(fleet, access, observation)
+    facts = gather_node_facts(fleet, access, observation)
     if not can_be_site(access.inventory.declared):
         return facts
     from topologies.operations.standby.other_site import add_other_site  # noqa: PLC0415 - slow, and not every stack needs it
@@ -48,12 +48,13 @@ def _with_stopped_move(fleet: Fleet, facts: Facts) -> Facts:
     return replace(facts, stopped_move=f"a move of slots ({move.goal}), begun at {move.since}, has stopped") if move else facts
 
 
-def examine(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+def gather_all_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+    """Gather the facts of both sites, and those of slot migrations, kept files, backups and monitoring."""
     inventory, declared = access.inventory, access.inventory.declared
     with ThreadPoolExecutor(1) as pool:
         answering = [node.name for node in observation.answering]
         kept = pool.submit(list_kept_files, inventory, answering, _new_links(fleet, observation))
-        facts = _with_stopped_move(fleet, gather_sites(fleet, access, observation))
+        facts = _with_stopped_move(fleet, gather_site_facts(fleet, access, observation))
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
     # These imports are slow, and not every stack needs them.
     if declared.backup.needs_agent:
@@ -68,7 +69,7 @@ def examine(fleet: Fleet, access: Access, observation: Observation) -> Facts:
     return facts
 
 
-def examine_now(access: Access) -> Facts:
-    """Run `examine` on new connections."""
+def examine_stack(access: Access) -> Facts:
+    """Connect to a stack, observe it, and gather all facts about it."""
     with Fleet(access) as fleet:
-        return examine(fleet, access, look(fleet, access.inventory))
+        return gather_all_facts(fleet, access, observe_fleet(fleet, access.inventory))

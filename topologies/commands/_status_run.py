@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 from rich.live import Live
 
-from topologies.checks.examination import examine
+from topologies.checks.examination import gather_all_facts
 from topologies.commands._command import make_console, print_json
 from topologies.commands._log import is_verbose
 from topologies.commands._status import data, exit_code_of, view
@@ -17,7 +17,7 @@ from topologies.docker.engine.kernel_settings import host_hints
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.observing.facts import Facts
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.operations.rotation.old_password_use import old_password_use
 from topologies.operations.rotation.progress import authority_warning, describe
 from topologies.servers.node_connections import Fleet
@@ -32,13 +32,13 @@ def show_status(stack: Stack, as_json: bool, watch: bool, interval: float) -> Ex
     access = stack.access()
     inventory = access.inventory
     with Fleet(access) as fleet, ThreadPoolExecutor(2) as pool:
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
         # The kernel's settings do not change, so they are shown only on request, or when a node cannot persist its data.
         is_failing = any(node.info and not node.info.persistence.is_ok for node in observation.nodes)
         running = [node.name for node in observation.answering] if as_json or is_failing or is_verbose() else []
         of_hosts = pool.submit(host_hints, inventory, running)
         returned = pool.submit(_returned_hosts, stack, inventory)
-        facts = examine(fleet, access, observation)
+        facts = gather_all_facts(fleet, access, observation)
         judged = diagnose(replace(facts, notes=(*facts.notes, *returned.result())))
         if judged.causes:
             from topologies.docker.state.state_guard import require_current_state  # noqa: PLC0415 - a healthy stack does not need it
@@ -82,7 +82,7 @@ def _watch(fleet: Fleet, access: Access, hints: tuple[str, ...], as_json: bool, 
 
     def repeat(show: Callable[[Facts], None]) -> None:
         while True:
-            show(examine(fleet, access, look(fleet, inventory)))
+            show(gather_all_facts(fleet, access, observe_fleet(fleet, inventory)))
             time.sleep(interval)
 
     if as_json:

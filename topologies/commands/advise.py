@@ -15,8 +15,8 @@ from topologies.errors import ExitCode
 from topologies.tuning.collect import collect
 from topologies.tuning.html_report import milliseconds, save
 from topologies.tuning.key_groups import readable
-from topologies.tuning.recommendation import Advice, NotMeasurable
-from topologies.tuning.tuning_report import Diagnosis, diagnose
+from topologies.tuning.recommendation import NotMeasurable, Recommendation
+from topologies.tuning.tuning_report import TuningReport, build_report
 from topologies.util.byte_sizes import format_bytes
 
 SHOWN = 8
@@ -38,7 +38,7 @@ def main(
     access = stack.access()
     if not as_json:
         make_console(stderr=True).print(f"looking at {stack} for {seconds:g} s", markup=False)
-    found = diagnose(collect(access, seconds), access.inventory.spec)
+    found = build_report(collect(access, seconds), access.inventory.spec)
     if report is not None:
         path = save(found, report)
         make_console(stderr=True).print(f"report: {path}", markup=False)
@@ -49,16 +49,16 @@ def main(
     return ExitCode.UNKNOWN if found.sample.unseen else ExitCode.OK
 
 
-def set_commands(stack: str, one: Advice | NotMeasurable) -> list[str]:
+def set_commands(stack: str, one: Recommendation | NotMeasurable) -> list[str]:
     """What applies a piece of advice: its command, or `up` with its changes to the spec."""
     changes = [f"--set {shlex.quote(f'{path}={value}')}" for path, value in one.spec.items()]
-    command = [one.command] if isinstance(one, Advice) and one.command else []
+    command = [one.command] if isinstance(one, Recommendation) and one.command else []
     return [*([f"redis-topologies up --stack {stack} {' '.join(changes)}"] if changes else []), *command]
 
 
-def _show(console: Console, found: Diagnosis) -> None:
+def _show(console: Console, found: TuningReport) -> None:
     sample = found.sample
-    for number, advice in enumerate(found.advice, start=1):
+    for number, advice in enumerate(found.recommendations, start=1):
         console.print(f"{number}. {advice.headline}", style="bold yellow", markup=False)
         for line in advice.evidence:
             console.print(f"   - {line}", markup=False)
@@ -98,7 +98,7 @@ def _show(console: Console, found: Diagnosis) -> None:
         console.print(f"not measurable: {unknown.what}, because {unknown.reason}{effect}", style="dim", markup=False)
         for command in set_commands(sample.stack, unknown):
             console.print(f"     {command}", style="dim", markup=False, soft_wrap=True)
-    count = len(found.advice)
+    count = len(found.recommendations)
     console.print(
         f"{count} piece{'s' * (count != 1)} of advice for {sample.stack}" if count else f"nothing to advise for {sample.stack}",
         style="bold yellow" if count else "green",
@@ -110,13 +110,13 @@ def _right(name: str) -> Column:
     return Column(name, justify="right", no_wrap=True)
 
 
-def data(found: Diagnosis) -> dict[str, Any]:
+def data(found: TuningReport) -> dict[str, Any]:
     """The same for programs. Figures from samples have the range in which they are with a probability of 95 %."""
     sample = found.sample
     return {
         "stack": sample.stack,
         "seconds": sample.seconds,
-        "advice": [{**asdict(one), "apply": set_commands(sample.stack, one)} for one in found.advice],
+        "advice": [{**asdict(one), "apply": set_commands(sample.stack, one)} for one in found.recommendations],
         "not_measurable": [{**asdict(one), "apply": set_commands(sample.stack, one)} for one in found.not_measurable],
         "keys": [
             {

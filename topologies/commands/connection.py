@@ -9,7 +9,7 @@ import typer
 from topologies.commands._command import StackOption, make_console, print_json
 from topologies.docker.network.direct_addresses import fastest_connection
 from topologies.errors import UsageError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.plan.outputs import with_primary
 from topologies.servers.application_client import primary_name
 from topologies.servers.first_contact import first_contact
@@ -77,7 +77,7 @@ def current_connection(stack: Stack, user: str) -> dict[str, Any]:
 def _node_for_url(access: Access) -> str | None:
     """The primary of a replication, which clients cannot look up, or any node of a cluster that answers."""
     if access.inventory.topology != "cluster":
-        return None if can_be_site(access.inventory.declared) and observe(access).is_standby else primary_name(access)
+        return None if can_be_site(access.inventory.declared) and observe_stack(access).is_standby else primary_name(access)
     if (name := first_contact(access)) is None:
         make_console(stderr=True).print("warning: no node answers this machine, so the URL names the first one")
     return name

@@ -15,7 +15,7 @@ from topologies.health.observing.container_drift import container_drift, endpoin
 from topologies.health.observing.drift import Drift, settings_drift
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
 from topologies.health.observing.facts import Facts
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.remedies import Advice
 from topologies.servers.node_connections import Fleet
 from topologies.util.plural import plural
@@ -52,7 +52,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
     access = stack.access()
     inventory = access.inventory
     with Fleet(access) as fleet:
-        seen = look(fleet, inventory)
+        seen = observe_fleet(fleet, inventory)
         seen = with_volumes(seen, inventory, [node.name for node in seen.nodes if not node.reachable or node.is_stale])
         judged = diagnose(Facts(inventory, seen, misrouted=misrouted_endpoints(access, seen)))
         if not seen.answering:

@@ -16,7 +16,7 @@ from topologies.docker.state.state_guard import current_access
 from topologies.docker.volumes.kept_files import KeptFiles, KeptListing, list_kept_files
 from topologies.errors import CheckFailed, ExitCode, HoldsData, InvalidInput, UsageError
 from topologies.health.diagnosing.preconditions import require_primaries
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.standby.site import Site, answering, other_site
 from topologies.remedies import Advice, Remedy, advised
 from topologies.stack.inventory import Access, Inventory
@@ -140,7 +140,7 @@ def _choose(inventory: Inventory, listing: KeptListing, names: Sequence[str] | N
 
 def _writable_site(access: Access, kept: KeptFiles) -> Access:
     """The stack itself, or the other site of a standby. Raises Busy during a restore."""
-    observation = observe(access)
+    observation = observe_stack(access)
     if observation.is_standby:
         other = other_site(access, Site(access).read(answering(observation)))
         if other is None:
@@ -155,7 +155,7 @@ def _writable_site(access: Access, kept: KeptFiles) -> Access:
                 ),
                 _discard(access.inventory, ()),
             )
-        access, observation = other.access, observe(other.access)
+        access, observation = other.access, observe_stack(other.access)
         observation.require_no_standby("a merge")
     require_primaries(observation, access.inventory)
     return access

@@ -8,7 +8,7 @@ from docker.errors import DockerException
 from rich.table import Table
 from rich.text import Text
 
-from topologies.checks.examination import examine_now
+from topologies.checks.examination import examine_stack
 from topologies.commands._command import JsonOption, make_console, print_json
 from topologies.commands._status import COLOURS
 from topologies.docker.engine.docker_context import DockerEndpoint, use_endpoint
@@ -148,7 +148,7 @@ def row_of(stack: Stack) -> Row:
         access = stack.access()
         inventory, engine = access.inventory, access.inventory.engine
         row = replace(row, topology=inventory.topology, engine=f"{engine.name} {engine.version}", nodes=len(inventory.nodes))
-        verdict = diagnose(examine_now(access))
+        verdict = diagnose(examine_stack(access))
     except NoStack:
         return row
     except (ToolkitError, DockerException) as error:

@@ -17,7 +17,7 @@ from topologies.errors import ExitCode, ToolkitError
 from topologies.health.diagnosing.copies import describe_stale
 from topologies.health.diagnosing.problem_types import Problem
 from topologies.health.gather import with_ages
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.monitoring.operations import noted
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR
@@ -47,7 +47,7 @@ def main(
     access = current_access(stack)
     console = make_console()
     if accept_loss:
-        for node in with_ages(observe(access), access.inventory).nodes:
+        for node in with_ages(observe_stack(access), access.inventory).nodes:
             if node.is_stale and node.keys:
                 make_console(stderr=True).print(f"warning: {describe_stale(node, time.time())}")
     if dry_run:

@@ -23,7 +23,7 @@ from topologies.docker.state.state_guard import current_access
 from topologies.errors import CheckFailed, UsageError
 from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
 from topologies.health.diagnosing.problem_types import shorten
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.monitoring.operations import noted
 from topologies.operations.converge.dissolved_shards import dissolved_shards, refound_shards
 from topologies.operations.reshard.description import consequences, headline, outcome
@@ -124,7 +124,7 @@ def main(
 def _include_dissolved_shards(access: Access, is_dry_run: bool) -> None:
     """Equal shares are for all declared shards, so a shard whose nodes have joined others gets a primary first."""
     report = make_console(stderr=True).print
-    if not (numbers := dissolved_shards(observe(access), access.inventory)):
+    if not (numbers := dissolved_shards(observe_stack(access), access.inventory)):
         return
     if is_dry_run:
         report(f"shard {', '.join(map(str, numbers))} has no primary; it first gets one, and then a share that this plan omits")

@@ -11,7 +11,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.docker.state.state_guard import current_access
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.health.diagnosing.preconditions import require_rotatable
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.rotation.authority import authority_term
 from topologies.operations.rotation.progress import authority_warning, is_unfinished, is_waiting
 from topologies.operations.rotation.renewal import require_lasting, take_renewed_files
@@ -65,7 +65,7 @@ def main(
         has_acted = True
         if what == "passwords" and not user and (own := access.inventory.own_password_users):
             _report(f"your own passwords stay as they are: {', '.join(own)}")
-        _rotate(stack, observe(access), _begins(stack, grace, user or ())[what], what)
+        _rotate(stack, observe_stack(access), _begins(stack, grace, user or ())[what], what)
     rotations = stack.rotations()
     if as_json:
         shown = rotations.model_dump(mode="json", exclude_defaults=True) if has_acted or rotations.unfinished else {}
@@ -89,7 +89,7 @@ def _begins(stack: Stack, grace: int | None, users: Sequence[str] = ()) -> dict[
 
 def _rotate_what_is_due(stack: Stack, access: Access, grace: int | None) -> bool:
     """Returns whether anything was changed. Only changes and warnings go to stderr, so that cron need mail nothing else."""
-    inventory, observation, now = access.inventory, observe(access), datetime.now(UTC)
+    inventory, observation, now = access.inventory, observe_stack(access), datetime.now(UTC)
     folder = ca_folder(inventory.declared, stack.project.folder)
     issued_in = folder if folder and not (folder / CA_KEY).exists() else None
     if expiring(observation):
@@ -108,7 +108,7 @@ def _rotate_what_is_due(stack: Stack, access: Access, grace: int | None) -> bool
     if term and term.expires <= observation.at and not folder:
         _report("the certificate authority had expired; applications that do not trust the new one need the new `connection`")
     access = stack.access()
-    require_lasting(observe(access) if has_acted else observation, access.inventory, issued_in)
+    require_lasting(observe_stack(access) if has_acted else observation, access.inventory, issued_in)
     if warning := authority_warning(access.inventory, now):
         _report(warning)
     return has_acted

@@ -7,7 +7,7 @@ import typer
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, ToolkitError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import sole_primary
 from topologies.operations.switchover import Switched, switchover
 from topologies.provision.lifecycle.publishing import publish_primary
@@ -51,7 +51,7 @@ def _unpublished(access: Access, to: str | None) -> Switched | None:
     published = access.inventory.published_primary
     if to is None or published in (None, to):
         return None
-    observation = observe(access)
+    observation = observe_stack(access)
     is_serving = sole_primary(observation) == to and not observation.of(to).unconfirmed
     return Switched(1, published, to, 0.0) if is_serving else None
 

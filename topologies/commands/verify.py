@@ -12,12 +12,12 @@ from collections.abc import Iterable
 from rich.console import Console
 from rich.table import Table
 
-from topologies.checks.examination import examine_now
+from topologies.checks.examination import examine_stack
 from topologies.checks.verify import CheckResult, Collector, check_stack
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
 
@@ -26,8 +26,8 @@ MAX_FAILURES_SHOWN = 40
 
 def require_up(access: Access) -> None:
     """Raises Unreachable when not a single node of the stack answers."""
-    if not observe(access).answering:
-        raise Unreachable(f"stack {access.inventory.stack} is not up: ", diagnose(examine_now(access)).causes[0].message)
+    if not observe_stack(access).answering:
+        raise Unreachable(f"stack {access.inventory.stack} is not up: ", diagnose(examine_stack(access)).causes[0].message)
 
 
 def show(console: Console, access: Access, collector: Collector, seconds: float) -> None:

@@ -14,7 +14,7 @@ from topologies.data.digest import Digest, boundaries_from
 from topologies.data.pipeline import Pipeline
 from topologies.data.server_digest import CALL_MS, UNSHARED_CALL_MS, DigestReader, Watch
 from topologies.errors import Undetermined, Unreachable
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.slots import cluster_slots, require_all_slots
 from topologies.remedies import Remedy
 from topologies.servers.key_connection import LOOPBACK, KeyLink
@@ -67,7 +67,9 @@ def digest_stack(
     """
     began = time.monotonic()
     with Fleet(access, access.inventory.data_nodes) as fleet:
-        names = [name for name in nodes_to_read(look(fleet, access.inventory), access, source) if only is None or name in only]
+        names = [
+            name for name in nodes_to_read(observe_fleet(fleet, access.inventory), access, source) if only is None or name in only
+        ]
     boundaries = boundaries_ms or boundaries_from(time.time_ns() // 1_000_000)
     lock, readers, stop = threading.Lock(), list[DigestReader](), threading.Event()
 

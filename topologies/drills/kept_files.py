@@ -9,7 +9,7 @@ from topologies.data.kept_folders import delete_folder, merge_folder
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.volumes.kept_files import KeptFiles, has_reviewed, list_kept_files
 from topologies.errors import ToolkitError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
@@ -46,7 +46,7 @@ def _unreviewed(access: Access) -> str:
     containers = Containers(access.inventory)
     return ", ".join(
         node.name
-        for node in observe(access).answering
+        for node in observe_stack(access).answering
         if (link := node.replication) and link.link_up and not node.is_primary
         if not has_reviewed(containers, access.inventory.node(node.name), (link.replication_id, link.promoted_from))
     )

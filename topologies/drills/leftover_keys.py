@@ -5,7 +5,7 @@ from typing import Any
 
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.stack.inventory import Access
@@ -40,7 +40,7 @@ def remove_leftover_keys(access: Access, seconds: float = SCAN_SECONDS) -> dict[
             raise refused
         return len(replies)
 
-    shards = live_shards(observe(access), access.inventory).values()
+    shards = live_shards(observe_stack(access), access.inventory).values()
     silent = {f"shard {shard.number}": Unreachable("no primary answers") for shard in shards if not shard.primaries}
     primaries = [access.inventory.node(name) for shard in shards for name in shard.primaries]
     with Fleet(access, primaries) as fleet:

@@ -34,7 +34,7 @@ from topologies.drills.workloads.registry import why_unsupported
 from topologies.errors import InvalidInput, ToolkitError
 from topologies.health.diagnosing.hosts import majority_warnings
 from topologies.health.observing.drift import settings_drift
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.monitoring.operations import noted
 from topologies.operations.converge.hand_back import hand_back
 from topologies.operations.converge.spread_primaries import spread_primaries
@@ -269,7 +269,7 @@ class DrillRunner:
         Otherwise the next drill would only find that weakness.
         """
         inventory = self._access.inventory
-        if inventory.is_on_hosts and list(majority_warnings(observe(self._access), inventory)):
+        if inventory.is_on_hosts and list(majority_warnings(observe_stack(self._access), inventory)):
             try:
                 spread_primaries(self._access, self._report_progress)
             except ToolkitError as error:

@@ -10,9 +10,9 @@ from topologies.drills.events import State
 from topologies.drills.faults.targets import Roles
 from topologies.drills.load.load_plan import KEY_PREFIX, SlotRanges
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.diagnosing.diagnosis import Diagnosis, verdict
+from topologies.health.diagnosing.diagnosis import Diagnosis, diagnose_servers
 from topologies.health.gather import try_writes
-from topologies.health.observing.observation import NodeState, Observation, look, observe
+from topologies.health.observing.observation import NodeState, Observation, observe_fleet, observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.operations.converge.data_files import save_changes
 from topologies.operations.converge.restart_order import accepts_loss, data_in_memory_only
@@ -26,8 +26,8 @@ REFUSALS = (redis.ResponseError, redis.BusyLoadingError)
 
 def _examine(access: Access) -> tuple[Observation, Diagnosis]:
     with Fleet(access) as fleet:
-        observation = look(fleet, access.inventory)
-        return observation, verdict(observation, access.inventory, try_writes(fleet, observation))
+        observation = observe_fleet(fleet, access.inventory)
+        return observation, diagnose_servers(observation, access.inventory, try_writes(fleet, observation))
 
 
 def find_problem(access: Access) -> str | None:
@@ -126,7 +126,7 @@ def node_states(access: Access, moment: str, at: int, slots: Mapping[int, SlotRa
     `slots` of a shard count only while it has no primary: a restored cluster may have spread them anew.
     """
     inventory = access.inventory
-    observation = observe(access)
+    observation = observe_stack(access)
     served = {**slots, **current_slots(observation, inventory)}
 
     def state(node: NodeEntry) -> State:

@@ -16,7 +16,7 @@ from topologies.health.observing.container_drift import container_drift
 from topologies.health.observing.drift import settings_drift
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
 from topologies.health.observing.facts import PAUSED, Facts
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.sync_loops import find_sync_loops
 from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Link, Refused
 from topologies.stack.inventory import Access, Inventory
@@ -25,7 +25,8 @@ REFUSALS = ("NOREPLICAS", "MISCONF")
 """The errors with which a primary refuses every write. Full memory is seen in INFO."""
 
 
-def gather(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+def gather_node_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
+    """Add to an observation what is too slow for a poll: drift, volumes, endpoints and a trial write."""
     inventory, answering = access.inventory, [node.name for node in observation.answering]
     with ThreadPoolExecutor(2) as pool:
         volumes = pool.submit(with_volumes, observation, inventory, _nodes_to_read(observation, inventory))
@@ -91,7 +92,7 @@ def needs_convergence(access: Access) -> bool:
     `access` may be a planned one, which knows neither the image's id nor the published primary.
     """
     with Fleet(access) as fleet:
-        observation = look(fleet, access.inventory)
+        observation = observe_fleet(fleet, access.inventory)
         if find_problems(observation, access.inventory) or settings_drift(fleet, access, observation):
             return True
     if misrouted_endpoints(access, observation):
@@ -103,7 +104,7 @@ def describe_drift(access: Access) -> tuple[str, ...]:
     """Describe each drift in a sentence. If the servers cannot be queried, return that error instead."""
     try:
         with Fleet(access) as fleet:
-            observation = look(fleet, access.inventory)
+            observation = observe_fleet(fleet, access.inventory)
             problems = (problem.text for problem in find_problems(observation, access.inventory))
             return (*problems, *map(str, settings_drift(fleet, access, observation)))
     except ToolkitError as error:

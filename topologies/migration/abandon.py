@@ -4,7 +4,7 @@ from topologies.data.copy.copy_snapshots import empty
 from topologies.data.copy.target_shards import find_targets
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.migration.copy_and_follow import has_taken_over
 from topologies.migration.cut_over import open_stack
 from topologies.migration.record import read_record, refuse_during_return
@@ -35,7 +35,7 @@ def abandon(access: Access) -> bool:
             open_stack(access, record)  # nobody knows afterwards that applications have used it
             give_up(inventory.stack)
             return False
-        observation = observe(access)
+        observation = observe_stack(access)
         if not any(is_for_migration(node.closed_for) for node in observation.closed_nodes):
             raise CheckFailed(f"no migration into stack {inventory.stack} has begun")
         release_source(inventory.stack)

@@ -8,7 +8,7 @@ from topologies.data.copy.opaque_keys import require_faithful_copies
 from topologies.data.copy.target_shards import TargetMoved, TargetShards, connect, disconnect, find_targets
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.migration.comparison import Compared
 from topologies.migration.mirror import Mirror, open_mirror
 from topologies.migration.obstacles import require_no_obstacle, require_same_time
@@ -299,4 +299,4 @@ def _await_copies(relays: Sequence[Relay], report: Watch) -> None:
 
 def _is_closed_for(access: Access, source: Source) -> bool:
     """Whether only this migration has written to the stack since it was empty."""
-    return closed_purposes(access, observe(access)) == {source.name}
+    return closed_purposes(access, observe_stack(access)) == {source.name}

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, HoldsData, ToolkitError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.migration.copy_and_follow import require_limits, resumed
 from topologies.migration.obstacles import require_no_obstacle, require_same_time
 from topologies.migration.record import Record, prepared_record, read_record, refuse_during_return, write_record
@@ -359,7 +359,7 @@ def open_stack(access: Access, record: Record) -> None:
 
     Raises Busy while a backup is restored into the stack.
     """
-    observation = observe(access)
+    observation = observe_stack(access)
     if not all(is_for_migration(node.closed_for) for node in observation.closed_nodes):
         observation.require_open("the migration")
     remove_checkpoints(stack_as_target(access), len(record.source.primaries))

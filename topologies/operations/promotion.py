@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable, UsageError
 from topologies.health.diagnosing.preconditions import require_promotable
-from topologies.health.observing.observation import Observation, look, observe
+from topologies.health.observing.observation import Observation, observe_fleet, observe_stack
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.hand_back import sole_primary
 from topologies.operations.converge.sentinels import decide_sentinels
@@ -61,7 +61,7 @@ class _Side:
         self.nodes, self.primary = answering(self.before), sole_primary(self.before)
 
     def look(self) -> Observation:
-        return look(self.fleet, self.site.inventory)
+        return observe_fleet(self.fleet, self.site.inventory)
 
     def await_primary(self, command: Command, remedy: Advice) -> str:
         """Wait until the site's primary executes `command`, for longer than a pause lasts. Returns the name of that node."""
@@ -147,7 +147,7 @@ def _overrule(new: _Side, records: dict[str, Record]) -> None:
         other = other_site(new.site.access, records)
         if other is None and is_other_site_up(new.site.access, records):
             return  # no `standby_of` links the two any more, so it is a stack of its own
-        theirs = other.read(answering(observe(other.access))) if other else {}
+        theirs = other.read(answering(observe_stack(other.access))) if other else {}
     except ToolkitError as error:
         log.info("the other site cannot be read: %s", error)
     if other:

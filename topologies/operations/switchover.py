@@ -17,7 +17,14 @@ from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Undetermi
 from topologies.health.diagnosing.cluster_problems import can_elect
 from topologies.health.diagnosing.copies import describe_stale, newest_first
 from topologies.health.diagnosing.preconditions import require_promoter, sentinels_that_know
-from topologies.health.observing.observation import MIN_REPLICAS, NOBODY_HAS, NodeState, Observation, declared_min_replicas, look
+from topologies.health.observing.observation import (
+    MIN_REPLICAS,
+    NOBODY_HAS,
+    NodeState,
+    Observation,
+    declared_min_replicas,
+    observe_fleet,
+)
 from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.health.observing.slots import cluster_slots
 from topologies.remedies import Remedy
@@ -157,11 +164,11 @@ def switchover(
     """
     inventory = access.inventory
     with Fleet(access) as fleet:
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
         observation = _with_volumes(observation, inventory) if takeover else observation
         switch = decide(inventory, observation, shard, to, takeover)
         if not takeover and _outwait_elections(fleet, inventory, observation, switch.shard, report):
-            switch = decide(inventory, observation := look(fleet, inventory), shard, to, takeover)
+            switch = decide(inventory, observation := observe_fleet(fleet, inventory), shard, to, takeover)
         switch = _with_successors(fleet, inventory, observation, switch)
         for node in (switch.old, switch.to):
             if node is not None:
@@ -283,7 +290,7 @@ def _promote_in_cluster(fleet: Fleet, inventory: Inventory, switch: Switch) -> N
     """CLUSTER FAILOVER on the replica; with a dead primary FORCE while a majority can vote, else TAKEOVER."""
     command: tuple[str, ...] = ("CLUSTER", "FAILOVER")
     if switch.takeover:
-        command = (*command, "FORCE" if can_elect(cluster_slots(look(fleet, inventory), inventory)) else "TAKEOVER")
+        command = (*command, "FORCE" if can_elect(cluster_slots(observe_fleet(fleet, inventory), inventory)) else "TAKEOVER")
     _send(fleet, switch.to, *command)
     timeout = inventory.cluster.node_timeout_ms / 1000 if inventory.cluster else 5
     # The server gives a manual failover 5 s; a vote that failed is tried again after 2 * node timeout.

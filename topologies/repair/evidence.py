@@ -8,7 +8,7 @@ from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.diagnosing.cluster_problems import Evidence
 from topologies.health.gather import with_ages
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.slots import ClusterSlots, HalfMovedSlot, cluster_slots
 from topologies.operations.converge.cluster import shard_primary
 from topologies.operations.converge.converge import refuse_strangers
@@ -51,7 +51,7 @@ class CloserLook:
 
 def look_closer(access: Access, fleet: Fleet, journal: Journal) -> CloserLook:
     """Observe the cluster and count its keys. Raises NotOurs for a foreign server, Busy while closed for a restore."""
-    slots = cluster_slots(look(fleet, access.inventory), access.inventory)
+    slots = cluster_slots(observe_fleet(fleet, access.inventory), access.inventory)
     if slots.unserved:  # a stale replica may have to take over
         slots = cluster_slots(with_ages(slots.observation, access.inventory), access.inventory)
     refuse_strangers(slots.observation)

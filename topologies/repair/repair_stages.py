@@ -12,14 +12,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from topologies.checks.examination import gather_sites
+from topologies.checks.examination import gather_site_facts
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import Busy, CheckFailed, ToolkitError
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.functions import library_differences
 from topologies.health.diagnosing.problem_types import Problem, SlotsWithoutPrimary
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.actions import act
 from topologies.operations.converge.converge import converge, reach_shape, refuse_strangers
 from topologies.operations.converge.functions import copy_functions
@@ -99,14 +99,14 @@ def repair(
 
 def _assess_replication(access: Access) -> Assessment:
     with Fleet(access) as fleet:
-        observation = look(fleet, access.inventory)
+        observation = observe_fleet(fleet, access.inventory)
         refuse_strangers(observation)
         observation.require_open("a repair")
         return _assess_by_diagnosis(fleet, access, observation)
 
 
 def _assess_by_diagnosis(fleet: Fleet, access: Access, observation: Observation) -> Assessment:
-    diagnosis = diagnose(gather_sites(fleet, access, observation))
+    diagnosis = diagnose(gather_site_facts(fleet, access, observation))
     return Assessment(diagnosis.problems, plan_convergence(diagnosis, access.inventory.stack))
 
 

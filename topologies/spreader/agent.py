@@ -13,7 +13,7 @@ from pathlib import Path
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.hosts import majority_warnings, silent_host_names
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.shards import live_shard_of
 from topologies.operations.primary_spread import uneven_primaries
 from topologies.operations.switchover import switchover
@@ -68,7 +68,7 @@ class Spreader:
     def work(self, now: float) -> None:
         """Observe the stack once, and switch over if that is due."""
         inventory = self._access.inventory
-        observation = look(self._fleet, inventory)
+        observation = observe_fleet(self._fleet, inventory)
         if observation.closed_nodes or is_announced(self._fleet, OPERATION):
             self._steadiness.note_operation()
             self._tell("waiting: an operation has not ended")

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from topologies.drills.faults.targets import Roles
 from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.drills.steady_state import accepts_writes
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.stack.inventory import Access
 
 
@@ -32,7 +32,7 @@ def failover_problem(access: Access, away: Collection[str]) -> str | None:
     """What is missing until all remaining nodes agree on primaries that accept writes."""
     gone = {node.address for node in access.inventory.nodes if node.name in away}
     inventory = access.inventory.model_copy(update={"nodes": tuple(n for n in access.inventory.nodes if n.name not in away)})
-    for state in observe(access.model_copy(update={"inventory": inventory})).nodes:
+    for state in observe_stack(access.model_copy(update={"inventory": inventory})).nodes:
         if not state.reachable:
             return f"{state.name} does not answer"
         if (view := state.cluster) and (not view.state_ok or any(line.slots and line.address in gone for line in view.others)):

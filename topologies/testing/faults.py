@@ -20,7 +20,7 @@ from topologies.drills.faults.targets import Roles, choose_targets
 from topologies.errors import ToolkitError, UsageError
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.observation import Observation, look, observe
+from topologies.health.observing.observation import Observation, observe_fleet, observe_stack
 from topologies.operations.converge.actions import Action, act
 from topologies.operations.converge.hand_back import hand_back
 from topologies.operations.converge.replication import watched_primary
@@ -156,7 +156,7 @@ class ActiveFaults:
         self._away.clear()
         self._has_lost_primary = False
         if returning and (is_manual or (hurry and inventory.sentinels)):
-            self._demote(returning, observe(self._access))
+            self._demote(returning, observe_stack(self._access))
         if crashed and hurry and inventory.topology != "cluster":
             self._reconnect(crashed)
         while self._reshards:
@@ -171,7 +171,7 @@ class ActiveFaults:
 
     def _problem(self) -> str | None:
         """Return the first problem of the nodes or the endpoint. Effects of a test's data, such as full memory, are ignored."""
-        observation = observe(self._access)
+        observation = observe_stack(self._access)
         problems = [problem.text for problem in shape_problems(observation, self._access.inventory)]
         return next(iter(problems or misrouted_endpoints(self._access, observation).values()), None) or unanswered_ping(
             observation
@@ -199,7 +199,7 @@ class ActiveFaults:
 
     def _shard_of(self, key: Key) -> int:
         """Refresh roles and slots, and return the shard that holds `key`; without a key, the first one that has slots."""
-        observation = observe(self._access)
+        observation = observe_stack(self._access)
         inventory = steady_state.with_live_shards(self._access, observation).inventory
         found = steady_state.current_roles(observation, inventory).primaries
         self._roles = Roles(inventory, {**self._roles.primaries, **found})
@@ -230,7 +230,7 @@ class ActiveFaults:
         inventory, wait = self._access.inventory, Wait("the servers that were started", START_SECONDS, POLL_SECONDS)
         with Fleet(self._access) as fleet:
             while True:
-                observation = look(fleet, inventory)
+                observation = observe_fleet(fleet, inventory)
                 if all(observation.of(name).reachable for name in started) or not wait.pause():
                     break
             for refusal in act(fleet, reconnections(observation, inventory, started), self._access.credentials):

@@ -10,7 +10,7 @@ from redis import Redis, RedisCluster
 
 from topologies.docker.containers.node_logs import NodeLogs
 from topologies.docker.engine.stack_engines import StackEngines
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.operations.converge.converge import converge, reach_shape
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet
@@ -159,7 +159,7 @@ class Sandbox:
                 converge(self.access, log.info)
                 self._settings = settings_of(fleet)
             self._faults.wait_until_healthy(WAIT_SECONDS)
-            flush(fleet, look(fleet, self.access.inventory), ("FUNCTION", "FLUSH"), ("SCRIPT", "FLUSH"))
+            flush(fleet, observe_fleet(fleet, self.access.inventory), ("FUNCTION", "FLUSH"), ("SCRIPT", "FLUSH"))
 
     @cached_property
     def _faults(self) -> "ActiveFaults":

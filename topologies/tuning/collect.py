@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.health.observing.shards import LiveShard, live_shards
 from topologies.remedies import Remedy
 from topologies.servers.key_connection import KeyLink
@@ -25,7 +25,7 @@ from topologies.tuning.slot_load import hottest, keys_in, read_slots
 def collect(access: Access, seconds: float) -> StackSample:
     """Sample the keys of every shard, and what each data node does, for `seconds`; raises Unreachable when no node answers."""
     inventory = access.inventory
-    observation = observe(access)  # also checks that the servers are this stack's own
+    observation = observe_stack(access)  # also checks that the servers are this stack's own
     shards = live_shards(observation, inventory)
     shard_of = {name: shard.number for shard in shards.values() for name in shard.nodes}
     unseen = {node.name: node.problem for node in observation.nodes if node.problem and node.name in shard_of}

@@ -1,4 +1,4 @@
-"""`report.html` of a diagnosis: one page that needs nothing else, in the style of the drills' report."""
+"""`report.html` of `advise`: one page that needs nothing else, in the style of the drills' report."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from topologies.errors import UsageError
 from topologies.paths import PACKAGE
 from topologies.tuning.key_groups import readable
-from topologies.tuning.tuning_report import Diagnosis
+from topologies.tuning.tuning_report import TuningReport
 from topologies.util.byte_sizes import format_bytes
 
 TEMPLATES = (Path(__file__).with_name("templates"), PACKAGE / "drills" / "report" / "templates")
@@ -19,7 +19,7 @@ def milliseconds(seconds: float | None) -> str:
     return "" if seconds is None else f"{seconds * 1000:.3f} ms"
 
 
-def render(found: Diagnosis) -> str:
+def render(found: TuningReport) -> str:
     """The whole page."""
     environment = Environment(
         loader=FileSystemLoader(TEMPLATES), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
@@ -30,7 +30,7 @@ def render(found: Diagnosis) -> str:
     return environment.get_template("advice.html").render(found=found, sample=found.sample, largest=largest)
 
 
-def save(found: Diagnosis, folder: Path) -> Path:
+def save(found: TuningReport, folder: Path) -> Path:
     """Write `report.html` into a folder, which is created if needed."""
     path = folder / "report.html"
     try:

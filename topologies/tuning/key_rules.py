@@ -1,4 +1,4 @@
-"""Advice about keys: large ones, caches without expiry, collections in an encoding that wastes memory, hot keys. Pure."""
+"""Recommendations about keys: large ones, caches without expiry, encodings that waste memory, hot keys. Pure."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from topologies.tuning.estimates import DEFAULT_LOG_FACTOR, HIGHEST, accesses
 from topologies.tuning.key_groups import KeyGroup, WeightedKey, readable, weighted
 from topologies.tuning.key_sampler import GENERAL_ENCODINGS, LARGEST_MEASURED_BYTES
-from topologies.tuning.recommendation import Advice
+from topologies.tuning.recommendation import Recommendation
 from topologies.tuning.samples import KeySample, ShardKeys, StackSample
 from topologies.util.byte_sizes import MIB, format_bytes
 
@@ -28,14 +28,14 @@ SPREAD_HOT_KEY = (
 )
 
 
-def large_keys(sample: StackSample) -> Iterator[Advice]:
+def large_keys(sample: StackSample) -> Iterator[Recommendation]:
     """Find keys that block their node noticeably whenever they are read or deleted whole."""
     large = [(shard, key) for shard in sample.shards for key in shard.largest if key.size_bytes >= LARGE_BYTES]
     if large:
         large.sort(key=lambda one: -one[1].size_bytes)
         largest = large[0][1]
         is_collection = any(key.type != "string" for _, key in large)
-        yield Advice(
+        yield Recommendation(
             "large-key",
             f"{readable(largest.name)} takes {format_bytes(largest.size_bytes)}"
             + (f", and {len(large) - 1} more keys are larger than {format_bytes(LARGE_BYTES)}" if len(large) > 1 else ""),
@@ -47,7 +47,7 @@ def large_keys(sample: StackSample) -> Iterator[Advice]:
         )
 
 
-def missing_expiry(groups: Sequence[KeyGroup], eviction: str) -> Iterator[Advice]:
+def missing_expiry(groups: Sequence[KeyGroup], eviction: str) -> Iterator[Recommendation]:
     """Find caches whose keys never expire, and groups in which only some keys lack an expiry."""
     found = [group for group in groups if _matters(group) and _lacks_expiry(group)]
     if not found:
@@ -56,7 +56,7 @@ def missing_expiry(groups: Sequence[KeyGroup], eviction: str) -> Iterator[Advice
     taken = sum(group.bytes for group in found)
     total = sum(group.bytes for group in groups)
     only_cache = taken >= 0.95 * total and not eviction.startswith("allkeys")
-    yield Advice(
+    yield Recommendation(
         "no-expiry",
         f"{names}: keys that look like a cache never expire",
         tuple(
@@ -79,7 +79,7 @@ def _lacks_expiry(group: KeyGroup) -> bool:
     return low > 0.5 if CACHE.search(group.pattern) else low >= FORGOTTEN and high < 0.5
 
 
-def wasteful_encodings(sample: StackSample, defaults: Mapping[str, str], keeps_data: bool) -> Iterator[Advice]:
+def wasteful_encodings(sample: StackSample, defaults: Mapping[str, str], keeps_data: bool) -> Iterator[Recommendation]:
     """Find small collections that just miss the compact encoding, because of one long element or a few too many.
 
     A server chooses the encoding when it creates or loads a key, so a higher limit saves memory only after a restart.
@@ -111,7 +111,7 @@ def wasteful_encodings(sample: StackSample, defaults: Mapping[str, str], keeps_d
         limits = {f"parameters.{parameter}-entries": (entries, more), f"parameters.{parameter}-value": (value, longer)}
         changes = {name: str(new) for name, (old, new) in limits.items() if new != old}
         example = max(measured, key=lambda one: _saving(one, more, longer)).key
-        yield Advice(
+        yield Recommendation(
             "encoding",
             f"a compact encoding of small {kind} keys would save about {saved / total:.0%} of the memory of small keys",
             (
@@ -156,7 +156,7 @@ def _saving(one: WeightedKey, entries: int, longest: int) -> float:
     return max(0.0, one.key.size_bytes - compact) * one.weight
 
 
-def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advice]:
+def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Recommendation]:
     """Find keys that get a large share of all accesses to their node."""
     factor = int(settings.get("lfu-log-factor", DEFAULT_LOG_FACTOR))
     for shard in sample.shards:
@@ -174,7 +174,7 @@ def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advic
         total = (found - sum(used for _, used in known)) / shard.searched_share + sum(used for _, used in known)
         for key, used in known:
             if used >= total * max(HOT_SHARE, HOTTER / shard.keys):
-                yield Advice(
+                yield Recommendation(
                     "hot-key",
                     f"{readable(key.name)} is a hot key of {shard.node}",
                     (
@@ -186,7 +186,7 @@ def hot_keys(sample: StackSample, settings: Mapping[str, str]) -> Iterator[Advic
                 )
 
 
-def tracked_hot_keys(sample: StackSample) -> Iterator[Advice]:
+def tracked_hot_keys(sample: StackSample) -> Iterator[Recommendation]:
     """Find keys that cause a large share of their node's work, from the server's own tracking."""
     keys_of = {shard.shard: shard.keys for shard in sample.shards}
     for node in sample.nodes:
@@ -197,7 +197,7 @@ def tracked_hot_keys(sample: StackSample) -> Iterator[Advice]:
             if key.seconds >= work * max(HOT_SHARE, HOTTER / keys):
                 share, rate = min(1.0, key.seconds / work), node.calls / node.seconds
                 evidence = f"it took {share:.0%} of the node's time for commands, by HOTKEYS; the node has {rate:,.0f} calls/s"
-                yield Advice("hot-key", f"{readable(key.name)} is a hot key of {node.node}", (evidence,), SPREAD_HOT_KEY)
+                yield Recommendation("hot-key", f"{readable(key.name)} is a hot key of {node.node}", (evidence,), SPREAD_HOT_KEY)
 
 
 def _place(shard: ShardKeys, key: KeySample) -> str:

@@ -1,11 +1,11 @@
-"""Advice about what the nodes do: slow commands, uneven load, full memory, disconnected clients. Pure."""
+"""Recommendations about what the nodes do: slow commands, uneven load, full memory, disconnected clients. Pure."""
 
 from collections.abc import Iterator, Mapping
 
 from topologies.spec.modules import time_series
 from topologies.tuning.estimates import percentile
 from topologies.tuning.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
-from topologies.tuning.recommendation import Advice
+from topologies.tuning.recommendation import Recommendation
 from topologies.tuning.samples import CommandUse, NodeUse, SlowCall, StackSample
 from topologies.util.byte_sizes import MIB, format_bytes, write_bytes
 
@@ -31,7 +31,7 @@ HOT_SLOT = 0.25
 NEARLY_FULL, MISSES = 0.9, 0.1
 
 
-def slow_commands(sample: StackSample) -> Iterator[Advice]:
+def slow_commands(sample: StackSample) -> Iterator[Recommendation]:
     """Commands that usually take long and take a noticeable part of a node's time."""
     found: dict[str, list[tuple[NodeUse, CommandUse, float]]] = {}
     for node in sample.nodes:
@@ -42,7 +42,7 @@ def slow_commands(sample: StackSample) -> Iterator[Advice]:
         slow_calls = [call for node, _, _ in uses for call in node.slow_calls if call.command == name.partition("|")[0]]
         shortest = min(usual for _, _, usual in uses)
         command = name.replace("|", " ").upper()
-        yield Advice(
+        yield Recommendation(
             "slow-command",
             f"{command} takes {max(use.seconds / node.seconds for node, use, _ in uses):.0%} of the time of a node",
             (
@@ -79,7 +79,7 @@ def _is_busy(node: NodeUse) -> bool:
     return node.load >= BUSY or node.calls / node.seconds >= BUSY_CALLS_PER_SECOND
 
 
-def uneven_load(sample: StackSample) -> Iterator[Advice]:
+def uneven_load(sample: StackSample) -> Iterator[Recommendation]:
     """A shard of a cluster that works much more than the others, apart from slow commands, which have advice of their own."""
     loads = {
         node.node: sum(use.seconds for use in node.commands.values() if not _is_slow(node, use)) / node.seconds
@@ -92,7 +92,7 @@ def uneven_load(sample: StackSample) -> Iterator[Advice]:
         return
     fair = total / len(loads)
     weights = {name: min(1.0, max(0.1, fair / load)) for name, load in loads.items() if load > fair}
-    yield Advice(
+    yield Recommendation(
         "uneven-load",
         f"{busiest} carries {loads[busiest] / total:.0%} of the load of {len(loads)} shards",
         tuple(f"{name}: busy with commands for {load:.1%} of the time" for name, load in loads.items()),
@@ -102,13 +102,13 @@ def uneven_load(sample: StackSample) -> Iterator[Advice]:
     )
 
 
-def hot_slots(sample: StackSample) -> Iterator[Advice]:
+def hot_slots(sample: StackSample) -> Iterator[Recommendation]:
     """Slots that take a large part of their node's work: moving them would only move the load."""
     for node in sample.primaries:
         work = node.load * node.seconds
         hot = [one for one in node.hot_slots if _is_busy(node) and one.seconds >= HOT_SLOT * work]
         if hot:
-            yield Advice(
+            yield Recommendation(
                 "hot-slot",
                 f"slot {hot[0].slot} takes {min(1.0, hot[0].seconds / work):.0%} of the work of {node.node}",
                 tuple(
@@ -118,7 +118,7 @@ def hot_slots(sample: StackSample) -> Iterator[Advice]:
             )
 
 
-def full_memory(sample: StackSample) -> Iterator[Advice]:
+def full_memory(sample: StackSample) -> Iterator[Recommendation]:
     """Nodes that will soon refuse writes, or that evict keys which clients then miss."""
     for node in sample.primaries:
         used, limit = node.number("used_memory"), int(node.number("maxmemory"))
@@ -129,7 +129,7 @@ def full_memory(sample: StackSample) -> Iterator[Advice]:
         hits, misses = node.growth.get("keyspace_hits", 0), node.growth.get("keyspace_misses", 0)
         evicted = node.growth.get("evicted_keys", 0)
         if is_noeviction and used >= NEARLY_FULL * limit:
-            yield Advice(
+            yield Recommendation(
                 "memory-full",
                 f"{node.node} refuses writes soon: its memory is {used / limit:.0%} full and it evicts nothing",
                 (f"{format_bytes(used)} of {format_bytes(limit)} used",),
@@ -138,7 +138,7 @@ def full_memory(sample: StackSample) -> Iterator[Advice]:
             )
             return
         if evicted and misses and misses >= MISSES * (hits + misses):
-            yield Advice(
+            yield Recommendation(
                 "evictions",
                 f"{node.node} evicts {evicted / node.seconds:,.0f} keys/s, and {misses / (hits + misses):.0%} of all reads miss",
                 (f"{hits:,} hits and {misses:,} misses in {node.seconds:.0f} s with {node.info.get('maxmemory_policy')}",),
@@ -148,12 +148,12 @@ def full_memory(sample: StackSample) -> Iterator[Advice]:
             return
 
 
-def disconnected_clients(sample: StackSample, buffers: int) -> Iterator[Advice]:
+def disconnected_clients(sample: StackSample, buffers: int) -> Iterator[Recommendation]:
     """Clients that were disconnected because they did not read their replies; `buffers` is the limit for all of them."""
     counters = ("evicted_clients", "client_output_buffer_limit_disconnections")
     lost = {node.node: count for node in sample.nodes if (count := sum(node.growth.get(name, 0) for name in counters))}
     if lost:
-        yield Advice(
+        yield Recommendation(
             "client-buffers",
             "clients were disconnected because of unread replies",
             tuple(f"{name}: {count} clients in {sample.seconds:.0f} s" for name, count in lost.items()),
@@ -162,11 +162,11 @@ def disconnected_clients(sample: StackSample, buffers: int) -> Iterator[Advice]:
         )
 
 
-def fields_lost_at_restart(sample: StackSample) -> Iterator[Advice]:
+def fields_lost_at_restart(sample: StackSample) -> Iterator[Recommendation]:
     """Primaries that would load hash fields wrongly from their append-only files."""
     used = {node.node: commands for node in sample.primaries if (commands := commands_that_a_restart_undoes(node.info))}
     if used:
-        yield Advice(
+        yield Recommendation(
             "field-expiry",
             "a restart after a crash can lose or change hash fields that had an expiry",
             tuple(f"{name} has fields that expire, and ran {', '.join(commands)}" for name, commands in used.items()),
@@ -174,7 +174,7 @@ def fields_lost_at_restart(sample: StackSample) -> Iterator[Advice]:
         )
 
 
-def time_series_faults(sample: StackSample, shards: int) -> Iterator[Advice]:
+def time_series_faults(sample: StackSample, shards: int) -> Iterator[Recommendation]:
     """Commands of TimeSeries that give wrong results without an error, in the version that the nodes have."""
     partial, merging = [], []
     for node in sample.nodes:
@@ -184,14 +184,14 @@ def time_series_faults(sample: StackSample, shards: int) -> Iterator[Advice]:
         if node.role == "primary" and time_series.has_counter_fault(node.modules, used):
             merging.append(f"{node.node} ran TS.INCRBY or TS.DECRBY")
     if partial:
-        yield Advice(
+        yield Recommendation(
             "time-series-shards",
             "queries over several time series see only the shard that is asked",
             tuple(partial),
             "Send them to every primary and join the results, or use Redis 8.10, whose TimeSeries finds the other shards.",
         )
     if merging:
-        yield Advice(
+        yield Recommendation(
             "time-series-counters",
             "a failover or a restart can move and merge the samples of counters",
             (*merging, time_series.COUNTER_FAULT),

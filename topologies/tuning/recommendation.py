@@ -1,4 +1,4 @@
-"""A piece of advice, and whether the spec change that it proposes can be made. Pure."""
+"""A recommendation, and whether the spec change that it proposes can be made. Pure."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -11,7 +11,7 @@ from topologies.spec.load import parse_spec
 
 
 @dataclass(frozen=True)
-class Advice:
+class Recommendation:
     """Something worth changing. `evidence` are the figures that it follows from; `action` says what to do in words.
 
     `spec` are fields of the spec with their new values, as `pulumi config set` takes them, and `effect` says what they do;

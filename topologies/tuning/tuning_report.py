@@ -1,4 +1,4 @@
-"""From what was seen to advice, and to the tables of the report. Pure."""
+"""Turns a sample of a stack into recommendations and the tables of the report. Pure."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -10,7 +10,7 @@ from topologies.spec.server_parameters import parameter_defaults
 from topologies.tuning import key_rules, load_rules
 from topologies.tuning.estimates import merged, percentile
 from topologies.tuning.key_groups import KeyGroup, group_keys
-from topologies.tuning.recommendation import Advice, NotMeasurable, is_valid_change
+from topologies.tuning.recommendation import NotMeasurable, Recommendation, is_valid_change
 from topologies.tuning.samples import ShardKeys, StackSample
 from topologies.util.byte_sizes import MIB, format_bytes
 
@@ -32,17 +32,17 @@ class CommandLatency:
 
 
 @dataclass(frozen=True)
-class Diagnosis:
-    """The whole result."""
+class TuningReport:
+    """The result of `advise`."""
 
     sample: StackSample
-    advice: tuple[Advice, ...]
+    recommendations: tuple[Recommendation, ...]
     not_measurable: tuple[NotMeasurable, ...]
     groups: tuple[KeyGroup, ...]
     commands: tuple[CommandLatency, ...]
 
 
-def diagnose(sample: StackSample, declared: Mapping[str, Any]) -> Diagnosis:
+def build_report(sample: StackSample, declared: Mapping[str, Any]) -> TuningReport:
     """Judge a sample of a stack; `declared` is the stack's spec as its inventory has it."""
     spec = Spec.model_validate(declared, strict=False)
     settings = parameter_defaults(spec.engine.name, spec.engine.version) | {
@@ -50,7 +50,7 @@ def diagnose(sample: StackSample, declared: Mapping[str, Any]) -> Diagnosis:
     }
     groups = group_keys(sample.shards)
     keeps_data = spec.persistence.policy != "none" or spec.replica_count > 0
-    found: list[Advice | NotMeasurable] = [
+    found: list[Recommendation | NotMeasurable] = [
         *key_rules.large_keys(sample),
         *load_rules.slow_commands(sample),
         *key_rules.hot_keys(sample, settings),
@@ -65,11 +65,11 @@ def diagnose(sample: StackSample, declared: Mapping[str, Any]) -> Diagnosis:
         *load_rules.disconnected_clients(sample, client_buffers(spec)),
         *_not_measurable(sample, spec, settings),
     ]
-    # Advice stays true without its spec change; one that this spec refuses, or already has, is left out.
+    # A recommendation holds without its spec change. A change that this spec refuses, or already has, is left out.
     possible = [one if _is_possible(one.spec, declared, settings) else replace(one, spec={}, effect="") for one in found]
-    return Diagnosis(
+    return TuningReport(
         sample=sample,
-        advice=tuple(one for one in possible if isinstance(one, Advice)),
+        recommendations=tuple(one for one in possible if isinstance(one, Recommendation)),
         not_measurable=tuple(one for one in possible if isinstance(one, NotMeasurable)),
         groups=groups,
         commands=tuple(_latencies(sample)),

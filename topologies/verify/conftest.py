@@ -15,7 +15,7 @@ import pytest
 from topologies.checks.verify import ACCESS
 from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.errors import ToolkitError, Unreachable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import TopologyClient, application_client
 from topologies.spec.checks.standby import can_be_site
 from topologies.stack.inventory import Access, Inventory
@@ -91,7 +91,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     }
     if collection_path.name in OF_ALL_NODES and any(isinstance(one, Unreachable) for one in engines_of(config).values()):
         return True
-    if collection_path.name in OF_ALL_NODES and can_be_site(inventory.declared) and observe(access_of(config)).is_standby:
+    if collection_path.name in OF_ALL_NODES and can_be_site(inventory.declared) and observe_stack(access_of(config)).is_standby:
         return True  # they need a primary; `test_health.py` checks the link to the other site
     return None if applies.get(collection_path.name, True) else True
 

@@ -5,7 +5,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from topologies.checks.examination import examine_now
+from topologies.checks.examination import examine_stack
 from topologies.docker.engine.kernel_settings import BACKLOG, OVERCOMMIT, READ_KERNEL, kernel_hints, parse_kernel
 from topologies.docker.network.exposure import exposure_warning, forwards_from_neighbours
 from topologies.health.diagnosing.diagnosis import diagnose
@@ -44,7 +44,7 @@ def test_the_container_runs_and_is_not_being_restarted(node: Subject) -> None:
 
 
 def test_the_stack_as_a_whole_is_as_declared(access: Access) -> None:
-    found = diagnose(examine_now(access))
+    found = diagnose(examine_stack(access))
     assert found.state is StackState.OK, f"{found.state}: {'. '.join(cause.message for cause in found.causes)}"
 
 

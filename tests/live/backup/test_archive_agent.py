@@ -14,7 +14,7 @@ from tests.live.ledger import Load, fill, lost
 from tests.live.rest import RestServer, rest_server
 from tests.waiting import wait_until
 from topologies.backup.docker_objects import archive_volume, repository_volume
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import text
@@ -226,7 +226,7 @@ def rewrite(access: Access) -> None:
 
 
 def is_primary(access: Access, name: str) -> bool:
-    return observe(access).of(name).is_primary
+    return observe_stack(access).of(name).is_primary
 
 
 @pytest.mark.only_with(lambda spec: spec["topology"] == "cluster")
@@ -256,7 +256,7 @@ def test_slots_that_moved_are_followed_and_seconds_with_an_open_slot_are_refused
 
 def hold_a_slot_open(access: Access) -> int:
     """Half a move of a slot, as a tool that was killed leaves it, for three seconds; returns the one in the middle."""
-    seen = observe(access)
+    seen = observe_stack(access)
     giver, taker = [node for node in access.inventory.data_nodes if seen.of(node.name).is_primary][:2]
     views = {node.name: seen.of(node.name).cluster for node in (giver, taker)}
     own = views[giver.name]

@@ -8,7 +8,7 @@ import pytest
 from tests.live.following import follow
 from tests.live.ledger import fill, lost, wait_until_durable
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.remedies import Remedy
 
@@ -21,7 +21,7 @@ CLUSTER = {"topology": "cluster", "shards": 3, "replicas": 1, "cluster": {"node_
 def lose(stack, shard):
     """Remove the containers and volumes of a shard."""
     access = stack.access()
-    nodes = [access.inventory.node(name) for name in live_shards(observe(access), access.inventory)[shard].nodes]
+    nodes = [access.inventory.node(name) for name in live_shards(observe_stack(access), access.inventory)[shard].nodes]
     for node in nodes:
         stack.container(node.name).remove(force=True)
     for node in nodes:

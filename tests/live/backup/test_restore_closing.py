@@ -12,7 +12,7 @@ from tests.live.backup.test_archive_agent import moment_of, servers_second, wait
 from tests.live.following import follow
 from tests.live.harness import ROOT, Stack, throw_away_stack
 from tests.live.ledger import fill, lost
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import FILE
 from topologies.servers.node_connections import Fleet
@@ -189,6 +189,6 @@ def test_a_replica_that_joins_a_shard_during_its_restore_is_opened_with_it(make:
         code, output = restore_until(stack, "loading", move_replica, "--shard", "1")
     assert code == 0
     assert "node-2-3 closed to applications" in output
-    assert [node.name for node in observe(access).closed_nodes] == []
+    assert [node.name for node in observe_stack(access).closed_nodes] == []
     assert lost(access, ledger) == []
     stack.script("verify").ok()

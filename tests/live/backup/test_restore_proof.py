@@ -16,7 +16,7 @@ from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_files import OPEN, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
 from topologies.docker.containers.node_containers import Containers
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.node_connections import Fleet
 from topologies.throwaway.stack import throwaway_stack
@@ -54,14 +54,14 @@ def test_files_prove_a_restore_unless_the_digest_is_asked_for(stack, backed_up):
 
 def test_a_value_that_changes_after_the_load_keeps_the_stack_closed(stack, backed_up):
     access = stack.access()
-    primary = next(access.inventory.node(node.name) for node in observe(access).nodes if node.is_primary)
+    primary = next(access.inventory.node(node.name) for node in observe_stack(access).nodes if node.is_primary)
 
     def corrupt(restore):
         restore.send_signal(signal.SIGSTOP)
         try:
             stack.container(primary.name).start()
             wait_until(
-                "the load", lambda: "" if (node := observe(access).of(primary.name)).info and not node.loading else "no", 60
+                "the load", lambda: "" if (node := observe_stack(access).of(primary.name)).info and not node.loading else "no", 60
             )
             with Fleet(access, [primary]) as fleet:
                 link = fleet.links[primary.name]

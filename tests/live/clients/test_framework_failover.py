@@ -14,8 +14,8 @@ import pytest
 from tests.live.harness import ROOT, Stack
 from tests.waiting import wait_until
 from topologies.errors import ToolkitError
-from topologies.health.diagnosing.diagnosis import verdict
-from topologies.health.observing.observation import observe
+from topologies.health.diagnosing.diagnosis import diagnose_servers
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import primary_name
 
 pytestmark = pytest.mark.live
@@ -83,7 +83,7 @@ def through_failover(stack: Stack, folder: Path, commands: list[list[str]], hang
     connection = folder / "connection.json"
     connection.touch(mode=0o600)
     connection.write_text(json.dumps(stack.outputs()["connection"]))
-    wait_until("a healthy stack", lambda: verdict(observe(access), access.inventory).reasons, 60)
+    wait_until("a healthy stack", lambda: diagnose_servers(observe_stack(access), access.inventory).reasons, 60)
     victim = primary_name(access)
     node = stack.container(victim)
     begin_seconds = 3 + 2 * len(commands)  # all work for some seconds before the failure

@@ -8,7 +8,7 @@ import pytest
 
 from tests.live.harness import engine
 from tests.live.sandboxes import running_stack
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.converge import converge
 from topologies.servers.node_connections import Link
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.rotation
 def test_the_primary_takes_a_higher_epoch(tmp_path):
     with running_stack("ignored", {"topology": "cluster", "engine": {"name": "valkey", "version": "9.1"}}, tmp_path) as stack:
         access = stack.access()
-        seen = observe(access)
+        seen = observe_stack(access)
         primary, replica = (seen.of(name).cluster.my_id for name in ("node-1-1", "node-1-2"))
         highest = seen.of("node-3-2").cluster.current_epoch
         with closing(Link(access, access.inventory.node("node-1-1"))) as link:
@@ -37,4 +37,4 @@ def test_the_primary_takes_a_higher_epoch(tmp_path):
 
         assert "node-1-1 takes a higher epoch than its replicas had" in converge(access).changes
         assert b"Ignore stale message" in observer.logs()
-        assert not observe(access).of("node-3-2").cluster.knows(replica).is_primary
+        assert not observe_stack(access).of("node-3-2").cluster.knows(replica).is_primary

@@ -10,7 +10,7 @@ from docker.types import Ulimit
 from tests.live.faults import kill_servers
 from tests.live.harness import Stack, deployed_stack, engine, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Link, node_client
 from topologies.stack.inventory import Access
@@ -25,7 +25,7 @@ stack = module_stack(deployed_stack, "parameters", SPEC)
 
 
 def run_ids(access: Access) -> dict[str, str]:
-    return {node.name: node.info.run_id for node in observe(access).nodes if node.info}
+    return {node.name: node.info.run_id for node in observe_stack(access).nodes if node.info}
 
 
 def values(access: Access, name: str) -> dict[str, str]:

@@ -18,7 +18,7 @@ from tests.live.harness import Stack, engine, throw_away_stack
 from tests.live.ledger import Load, fill, lost
 from tests.live.shapes import dynamic_providers, start_up
 from tests.waiting import wait_until
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.operations.converge.leaving_nodes import with_extra_nodes
 from topologies.plan.addresses import Addressing
 from topologies.plan.nodes import TEMPORARY_REPLICA
@@ -67,7 +67,7 @@ def watching_copies(access: Access) -> Iterator[dict[str, float]]:
         since: dict[str, float] = {}
         with Fleet(whole) as fleet:
             while not stop.wait(0.1):
-                now, seen = time.monotonic(), look(fleet, inventory)
+                now, seen = time.monotonic(), observe_fleet(fleet, inventory)
                 longest["looks"] += 1
                 for shard in inventory.shards:
                     mates = [seen.of(node.name) for node in inventory.data_nodes if node.shard == shard]

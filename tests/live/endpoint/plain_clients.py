@@ -10,7 +10,7 @@ from redis.backoff import NoBackoff
 from redis.retry import Retry
 
 from tests.waiting import wait_until
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import sole_primary
 
 SECONDS = 60
@@ -24,13 +24,13 @@ def client_of(stack, name="url", **options):
 
 
 def primary_of(access):
-    return sole_primary(observe(access))
+    return sole_primary(observe_stack(access))
 
 
 def node_of(client, access):
     """The node that a client is connected to."""
     run_id = client.info("server")["run_id"]
-    return next(node.name for node in observe(access).nodes if node.info and node.info.run_id == run_id)
+    return next(node.name for node in observe_stack(access).nodes if node.info and node.info.run_id == run_id)
 
 
 @contextlib.contextmanager

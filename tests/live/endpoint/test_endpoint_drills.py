@@ -15,7 +15,7 @@ from topologies.drills.run_drills import run_drill as run_definition
 from topologies.drills.runner import DrillRequest
 from topologies.endpoint.container import IMAGE
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 
 pytestmark = pytest.mark.full
 
@@ -71,6 +71,6 @@ def test_a_proxy_that_checks_only_for_role_master_is_caught_and_the_endpoint_is_
         naive = NAIVE.format(password=access.credentials.password("monitor")) + servers
         copy_to_volume(stack.name, f"redis-{stack.name}-config", IMAGE, {"endpoint/haproxy.cfg": naive})
         stack.container("endpoint").restart(timeout=0)
-        wait_until("the naive proxy", lambda: "".join(misrouted_endpoints(access, observe(access)).values()), SECONDS)
+        wait_until("the naive proxy", lambda: "".join(misrouted_endpoints(access, observe_stack(access)).values()), SECONDS)
         found = return_of_the_old_primary(access, tmp_path / "naive")
         assert found["lost"][0] is found["check split-brain"][0] is Verdict.FALSE, found

@@ -10,7 +10,7 @@ from tests.live.conftest import BASE
 from tests.live.faults import hang
 from tests.live.harness import Stack, deployed_stack, module_stack, throw_away_stack
 from tests.live.ledger import Load, fill, lost, wait_until_durable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.stack.inventory import Access
 
 pytestmark = pytest.mark.live
@@ -29,7 +29,7 @@ stack = module_stack(deployed_stack, "upgrade", SPEC)
 
 
 def versions(access: Access) -> dict[str, str]:
-    return {node.name: node.info.version for node in observe(access).nodes if node.info}
+    return {node.name: node.info.version for node in observe_stack(access).nodes if node.info}
 
 
 def ids(stack: Stack) -> dict[str, str | None]:
@@ -113,7 +113,7 @@ def test_an_upgrade_whose_first_node_does_not_come_back_stops_there(stack: Stack
     )
     changed = {name for name, number in ids(stack).items() if before[name] != number}
     assert len(changed) == 1, "one node was taken for the attempt, all others are as they were"
-    assert len(observe(access).answering) == len(access.inventory.nodes) - 1
+    assert len(observe_stack(access).answering) == len(access.inventory.nodes) - 1
     assert lost(access, fill(access, "meanwhile")) == []
 
 
@@ -128,7 +128,7 @@ def test_setting_the_image_back_mends_it_and_touches_no_other_node(stack: Stack,
 
 def test_a_server_that_hangs_is_started_again_by_up_which_then_does_what_it_was_asked_for(stack: Stack, access: Access) -> None:
     """As Redis 8.0 does by itself now and then (docs/decisions/rolling-replacement.md)."""
-    hang(access, "node-1-2" if observe(access).of("node-1-1").is_primary else "node-1-1")
+    hang(access, "node-1-2" if observe_stack(access).of("node-1-1").is_primary else "node-1-1")
     stack.configure(**{"parameters.hz": "20"})
     stack.up().ok().says("hung and was restarted", "hz")
     stack.wait_healthy(access, 30)

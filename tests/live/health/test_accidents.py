@@ -16,7 +16,7 @@ from tests.live.harness import build_image, throw_away_stack
 from tests.live.ledger import fill, lost, wait_until_durable
 from tests.live.programs import IMAGE, Program, own_backend, removed_at_the_end
 from topologies import PROGRAM
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.stack.inventory import parse_access
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -133,7 +133,7 @@ class TestReplication(OnOneStack):
             TO_SERVERS[name](subject)
             subject.follow_advice()
         assert subject.node("primary") == "node-1"
-        assert all(node.info and node.info.persistence.aof_enabled for node in observe(subject.access).nodes)
+        assert all(node.info and node.info.persistence.aof_enabled for node in observe_stack(subject.access).nodes)
 
 
 class TestSentinel(OnOneStack):

@@ -8,8 +8,8 @@ import pytest
 from tests.live.faults import roles, switch
 from tests.live.harness import Stack, deployed_stack, module_stack
 from tests.waiting import wait_until
-from topologies.health.diagnosing.diagnosis import verdict
-from topologies.health.observing.observation import observe
+from topologies.health.diagnosing.diagnosis import diagnose_servers
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
 
@@ -83,7 +83,7 @@ def test_users_and_passwords_without_which_nobody_follows_or_watches_are_set_bac
     ask(access, "sentinel-1", "SENTINEL", "SET", "main", "auth-pass", "wrong")
 
     def missing() -> str:
-        reasons = verdict(observe(access), access.inventory).reasons
+        reasons = diagnose_servers(observe_stack(access), access.inventory).reasons
         return "" if any("no connection" in why for why in reasons) and any("dead" in why for why in reasons) else str(reasons)
 
     wait_until("a replica that nobody sees, without a primary", missing, 30)

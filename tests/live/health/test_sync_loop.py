@@ -10,7 +10,7 @@ from tests.live.following import follow
 from tests.live.harness import deployed_stack
 from tests.live.ledger import fill, lost
 from tests.waiting import wait_until
-from topologies.checks.examination import examine_now
+from topologies.checks.examination import examine_stack
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import node_client
@@ -48,7 +48,7 @@ def test_the_loop_is_named_and_the_named_setting_ends_it(tmp_path, pytestconfig)
         ledger = fill(access, "kept", 1000)
         with node_client(access, access.inventory.node("node-1")) as primary, overflowing(primary):
             wait = Wait("the loop to be named", 60, 1)
-            while "full-sync loop" not in (line := diagnose(examine_now(access)).line):
+            while "full-sync loop" not in (line := diagnose(examine_stack(access)).line):
                 assert wait.pause(line), stack.script("logs").text
             named = "node-2 is in a full-sync loop with node-1", "raise replication.replica_buffer"
             stack.script("status").failed(10).says(*named)
@@ -68,7 +68,7 @@ def test_a_loop_without_a_known_cure_leads_to_the_logs(start):
     assert stack.container("node-2").exec_run(["sh", "-c", "rm -f /data/dump.rdb && mkdir -p /data/dump.rdb/full"]).exit_code == 0
     with node_client(access, access.inventory.node("node-1")) as primary, primary.pipeline() as together:
         together.client_kill_filter(_type="replica").set("more than the backlog", b"x" * 2_000_000).execute()
-    wait_until("the loop", lambda: "" if "full-sync loop" in (line := diagnose(examine_now(access)).line) else line, 60, 1)
+    wait_until("the loop", lambda: "" if "full-sync loop" in (line := diagnose(examine_stack(access)).line) else line, 60, 1)
     refusal = stack.script("switchover").failed(10).says("no replica that could take over")
     status = follow(Remedy.STATUS, refusal, stack.env).failed(10).says("full-sync loop")
     follow(Remedy.LOGS, status, stack.env).ok().says("Is a directory")

@@ -15,7 +15,7 @@ from tests.live.shown_output import examples_in, missing_lines
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.health.diagnosing.guarantees import host_loss_problems
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.switchover import switchover
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.servers.announcements import announced_operation
@@ -34,7 +34,7 @@ def stack(machines, tmp_path_factory, pytestconfig):
 
 
 def exposure(access):
-    return "; ".join(problem.text for problem in host_loss_problems(observe(access), access.inventory))
+    return "; ".join(problem.text for problem in host_loss_problems(observe_stack(access), access.inventory))
 
 
 def wait_until_safe(stack, access):
@@ -44,7 +44,7 @@ def wait_until_safe(stack, access):
 
 def cut_power(stack, machines, access, host):
     """Returns when replicas have replaced the host's primaries."""
-    primaries = [node.name for node in observe(access).nodes if node.is_primary]
+    primaries = [node.name for node in observe_stack(access).nodes if node.is_primary]
     machines.tell("lose", str(list(HOSTS).index(host) + 1))
     for name in primaries:
         if access.inventory.node(name).docker_host == host:

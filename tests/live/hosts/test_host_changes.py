@@ -10,7 +10,7 @@ from tests.live.following import follow
 from tests.live.harness import Stack
 from tests.live.ledger import Load, fill, lost
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
 
@@ -55,7 +55,7 @@ def test_a_backup_brings_back_what_was_deleted(stack: Stack) -> None:
     before = fill(access, "backup")
     stack.script("backup", "create").ok()
     with Fleet(access) as fleet:
-        fleet.each(lambda link: link.ask("FLUSHALL"), [node.name for node in observe(access).nodes if node.is_primary])
+        fleet.each(lambda link: link.ask("FLUSHALL"), [node.name for node in observe_stack(access).nodes if node.is_primary])
     assert len(lost(access, before)) == len(before.acknowledged)
     stack.script("restore", "--replace").ok().says("the volumes of the nodes are on several machines")
     assert lost(access, before) == []
@@ -65,7 +65,7 @@ def test_the_nodes_of_a_host_that_never_returns_are_made_anew_and_the_old_ones_s
     access = stack.access()
     before = fill(access, "forget")
     there = [node.name for node in access.inventory.data_nodes if node.docker_host == "c"]
-    primaries = [node.name for node in observe(access).nodes if node.is_primary and node.name in there]
+    primaries = [node.name for node in observe_stack(access).nodes if node.is_primary and node.name in there]
     machines.tell("lose", "3")
     for primary in primaries:
         stack.wait_promoted(access, primary, FAILOVER_SECONDS)

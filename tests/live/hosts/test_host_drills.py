@@ -10,7 +10,7 @@ import pytest
 from tests.live.docker_hosts import FOUR_HOSTS, SPEC_WITH_ZONES, Machines, stack_on, three_hosts
 from tests.live.harness import Result, Stack, run
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.servers.node_connections import Fleet
 
@@ -44,7 +44,7 @@ def test_copies_of_a_shard_that_were_moved_to_one_host_are_found_and_separated(s
     """Two replicas change places, so that each shard still has one."""
     access = stack.access()
     host_of = {node.name: node.docker_host for node in access.inventory.data_nodes}
-    shards = live_shards(observe(access), access.inventory).values()
+    shards = live_shards(observe_stack(access), access.inventory).values()
     here, there, moved = next(
         (here, there, name)
         for here in shards

@@ -15,7 +15,7 @@ from tests.live.ledger import Load, fill, lost
 from tests.waiting import wait_until
 from topologies.drills.faults.process import FIND_SERVER
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Access, NodeEntry
 
@@ -68,7 +68,7 @@ def test_a_cluster_grows_moves_slots_shrinks_and_gets_other_containers_under_loa
 def lose_primary(stack: Stack, machines: Machines) -> tuple[NodeEntry, str]:
     """Cut the power of the primary's host; returns the primary, and the number of its host."""
     access = stack.access()
-    (name,) = [node.name for node in observe(access).nodes if node.is_primary]
+    (name,) = [node.name for node in observe_stack(access).nodes if node.is_primary]
     primary = access.inventory.node(name)
     number = str(sorted(HOSTS).index(primary.docker_host) + 1)
     machines.tell("lose", number)
@@ -95,7 +95,7 @@ def test_sentinels_replace_the_primary_of_a_lost_host(up: BringUp, machines: Mac
 def test_a_replica_on_another_host_takes_over_from_a_crashed_process(up: BringUp, machines: Machines, topology: str) -> None:
     with up({**COMMON, "topology": topology}) as stack, Load(access := stack.access(), "crash") as load:
         load.wait_for(200)
-        primary = access.inventory.node(next(node.name for node in observe(access).nodes if node.is_primary))
+        primary = access.inventory.node(next(node.name for node in observe_stack(access).nodes if node.is_primary))
         machines.docker(primary.docker_host, "exec", primary.container, "sh", "-c", f"kill -KILL $({FIND_SERVER})")
         stack.wait_promoted(access, primary.name, FAILOVER_SECONDS)
         stack.wait_healthy(access, BACK_SECONDS)

@@ -7,7 +7,7 @@ from tests.live.ledger import Load, lost
 from tests.live.releases import check_out, up_with
 from tests.waiting import wait_until
 from topologies.health.diagnosing.guarantees import host_loss_problems
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.switchover import switchover
 
 pytestmark = [pytest.mark.full, pytest.mark.may_skip]
@@ -32,7 +32,7 @@ def test_it_heals_by_itself_after_one_up(machines, tmp_path, tmp_path_factory, p
             switchover(access, shard=1)
 
             def exposure():
-                return "; ".join(problem.text for problem in host_loss_problems(observe(access), access.inventory))
+                return "; ".join(problem.text for problem in host_loss_problems(observe_stack(access), access.inventory))
 
             assert "2 of 3 primaries" in exposure()
             wait_until("a safe layout", exposure, HANG_SECONDS, 1)

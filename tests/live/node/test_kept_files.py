@@ -15,9 +15,9 @@ from tests.live.ledger import Load, wait_until_durable
 from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.checks.examination import examine_now
+from topologies.checks.examination import examine_stack
 from topologies.docker.volumes.kept_files import list_kept_files
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 
 REDIS, VALKEY = {}, {"name": "valkey", "version": "9.1"}
@@ -81,7 +81,7 @@ def fail_over_without(outages: Outages, commands: list[tuple]) -> str:
     outages.ask(old, "CLIENT", "KILL", "TYPE", "replica")
     for command in commands:
         outages.ask(old, *command)
-    if observe(outages.access).of(old).info.persistence.aof_enabled:
+    if observe_stack(outages.access).of(old).info.persistence.aof_enabled:
         logs = "cat /data/appendonlydir/*.incr.aof | tail -c 100"
         wait_until("the log", lambda: "" if commands[-1][1] in outages.run(old, logs) else "not written", SETTLE_SECONDS)
     else:
@@ -185,7 +185,7 @@ def test_crashes_and_restarts_that_lose_nothing_need_no_word(create, topology, e
 def test_a_replica_that_crashes_right_after_each_sync_needs_no_word(create) -> None:
     outages = create("replication", persistence=AOF)
     sampled = "[ /data/histories/{} -nt /data/appendonlydir/appendonly.aof.manifest ] || echo not yet"
-    history = observe(outages.access).of("node-1").replication.replication_id
+    history = observe_stack(outages.access).of("node-1").replication.replication_id
     for _ in range(3):
         outages.kill("node-2")
         outages.start("node-2")
@@ -228,7 +228,7 @@ def test_status_waits_for_the_verdict_of_a_node_that_has_just_copied_its_primary
     outages.await_node("node-2", lambda node: node.replication.link_up)
     waking = threading.Timer(2, outages.run, ("node-2", f"kill -CONT {watcher}"))
     waking.start()
-    facts = examine_now(outages.access)
+    facts = examine_stack(outages.access)
     waking.join()
     assert [(folder.node, folder.is_undecided) for folder in facts.kept] == [("node-2", True)]
 

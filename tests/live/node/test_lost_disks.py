@@ -13,7 +13,7 @@ from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.converge import converge
 
 ENGINES = [
@@ -75,7 +75,9 @@ def save_disk(outages: Outages, name: str) -> None:
 def replicas_of(outages: Outages, *names: str) -> list[str]:
     addresses = {outages.inventory.node(name).address for name in names}
     return [
-        node.name for node in observe(outages.access).nodes if node.replication and node.replication.primary_address in addresses
+        node.name
+        for node in observe_stack(outages.access).nodes
+        if node.replication and node.replication.primary_address in addresses
     ]
 
 
@@ -83,7 +85,7 @@ def await_all_keys(outages: Outages) -> None:
     """Without any command of the toolkit."""
 
     def missing() -> str:
-        is_loading = any(node.loading for node in observe(outages.access).nodes)
+        is_loading = any(node.loading for node in observe_stack(outages.access).nodes)
         return "a node is loading" if is_loading else f"{len(lost)} keys" if (lost := outages.unserved()) else ""
 
     wait_until("all keys", missing, SETTLE_SECONDS)
@@ -125,7 +127,7 @@ def test_a_primary_with_files_from_before_its_promotion_does_not_hang_the_other_
     outages.edit_volume(new, "/data", ROLLED_BACK)
     outages.start(new)
     outages.await_node(new, lambda node: node.is_primary and not node.unconfirmed)
-    assert [node.name for node in observe(outages.access).nodes if not node.reachable] == [old]
+    assert [node.name for node in observe_stack(outages.access).nodes if not node.reachable] == [old]
     outages.start(old)
     assert_whole(outages)
 

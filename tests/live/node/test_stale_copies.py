@@ -11,7 +11,7 @@ from tests.live.outages import SETTLE_SECONDS, SPECS, Outages
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.converge import converge
 
 SLOW_LOADING = "key-load-delay 10000\nloading-process-events-interval-bytes 1024"
@@ -113,7 +113,7 @@ def test_a_person_can_promote_a_replica_whose_primary_was_lost_long_before_the_s
     assert outages.primaries() == []
     outages.stack.script("switchover", "--accept-loss").ok()
     assert outages.unserved() == set()
-    views = [observe(outages.access).of(name).sentinel for name in outages.sentinels]
+    views = [observe_stack(outages.access).of(name).sentinel for name in outages.sentinels]
     assert {view.watched.number("down-after-milliseconds") for view in views} == {outages.inventory.sentinel.down_after_ms}
 
 
@@ -145,7 +145,7 @@ def test_a_cluster_promotes_a_stale_replica_only_for_a_person(create) -> None:
     return_with_stale_replica(outages, stale, *(name for name in outages.nodes if name != primary))
     outages.await_node(stale, lambda node: node.cluster.knows(node.cluster.me.primary_id).is_failed)
     time.sleep(3)  # an election would take a second
-    assert observe(outages.access).of(stale).is_stale
+    assert observe_stack(outages.access).of(stale).is_stale
 
     outages.edit_volume(primary, "/data", "rm -r ./*")
     outages.start(primary)

@@ -13,7 +13,7 @@ from tests.live.lifecycle import UP_SECONDS, Lifecycle
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.switchover import switchover
 from topologies.servers.node_connections import Link, Refused
 
@@ -50,7 +50,9 @@ def test_a_primary_that_was_replaced_while_it_was_down_replaces_nobody_when_all_
     with pytest.raises(Refused, match="NOREPLICAS"):
         returned.ask("SET", "early", "1")
     stack.container(follower).start()
-    wait_until("the replica that follows another one", lambda: "" if observe(access).of(follower).reachable else "silent", 20)
+    wait_until(
+        "the replica that follows another one", lambda: "" if observe_stack(access).of(follower).reachable else "silent", 20
+    )
     with pytest.raises(Refused, match="NOREPLICAS"):
         returned.ask("SET", "early", "1")
     stack.container(new).start()
@@ -81,7 +83,7 @@ def test_of_two_nodes_that_were_both_primary_none_replaces_the_other(make) -> No
     returned = Link(access, access.inventory.node(old))
     wait_until("writes taken alone", lambda: "" if accepts(returned) else "refused", 20)
     stack.container(new).start()
-    wait_until("the return of the new primary", lambda: "" if observe(access).of(new).is_primary else "silent", 20)
+    wait_until("the return of the new primary", lambda: "" if observe_stack(access).of(new).is_primary else "silent", 20)
     stack.up("--refresh").failed().says("2 primaries that hold data", old, new)
     assert {name for name, role in roles(access).items() if role == "primary"} == {old, new}
 

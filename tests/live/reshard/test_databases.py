@@ -9,7 +9,7 @@ import pytest
 from redis.crc import key_slot
 
 from tests.live.bare_cluster import bare_cluster
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.operations.reshard.migrate import migrate_command
 from topologies.operations.reshard.move_slots import carry_out
@@ -36,7 +36,7 @@ def access() -> Iterator[Access]:
 
 
 def observed(access: Access) -> ClusterSlots:
-    return cluster_slots(observe(access), access.inventory)
+    return cluster_slots(observe_stack(access), access.inventory)
 
 
 def keys_of(database: int) -> set[bytes]:

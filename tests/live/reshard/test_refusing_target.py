@@ -13,7 +13,7 @@ from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode, ToolkitError, Unreachable
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.reshard import key_mover
 from topologies.operations.reshard.move_slots import carry_out, resume
 from topologies.operations.reshard.proposal import propose
@@ -73,7 +73,7 @@ def parameter(access, names, name, value, may_exit=False) -> Iterator[None]:
 
 
 def await_working_nodes(access):
-    wait_until("the nodes", lambda: "; ".join(one.text for one in shape_problems(observe(access), access.inventory)), 30)
+    wait_until("the nodes", lambda: "; ".join(one.text for one in shape_problems(observe_stack(access), access.inventory)), 30)
 
 
 def plan(access, source, target, **options):

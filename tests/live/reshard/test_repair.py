@@ -17,7 +17,7 @@ from tests.live.ledger import Ledger, fill, lost, wait_until_durable
 from tests.live.movers import assert_whole, kill_in_the_middle, look, stored
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.slots import ClusterSlots
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet
@@ -179,7 +179,7 @@ def test_a_replica_that_was_moved_returns_to_its_shard(stack: Stack, access: Acc
     stack.wait_healthy(access, 20)
     order(fleet, "node-2-2", "CLUSTER", "REPLICATE", look(access).node_id(ONE))
     wait_until("the move", lambda: "" if "node-2-2" in look(access).replicas_of(ONE) else "not yet", 20)
-    wait_until("its copy", lambda: "" if observe(access).of("node-2-2").replication.link_up else "not yet", 20)
+    wait_until("its copy", lambda: "" if observe_stack(access).of("node-2-2").replication.link_up else "not yet", 20)
     follow(Remedy.SPREAD, stack.script("status").failed(10), stack.env).ok()
     stack.wait_healthy(access, 20)
     assert list(look(access).replicas_of(TWO)) == ["node-2-2"]

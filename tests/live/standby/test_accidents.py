@@ -25,7 +25,7 @@ from tests.live.two_sites import (
 )
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import sole_primary
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import node_client
@@ -58,7 +58,7 @@ def sites(deployed):
 
 
 def primary_of(stack):
-    return sole_primary(observe(stack.access()))
+    return sole_primary(observe_stack(stack.access()))
 
 
 def lose_disk(stack):
@@ -148,7 +148,7 @@ def test_a_rebuilt_site_follows_the_one_that_was_promoted(sites):
     ledger = fill(sites.standby.access(), "promoted", 100)
     lose_disk(sites.source)
     sites.source.script("up").ok()
-    assert observe(sites.source.access()).is_standby
+    assert observe_stack(sites.source.access()).is_standby
     promote(sites.source)
     assert lost(sites.source.access(), ledger) == []
 

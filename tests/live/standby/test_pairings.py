@@ -8,7 +8,7 @@ from tests.live.docker_hosts import ADDRESSES, FOUR_HOSTS
 from tests.live.ledger import Load, fill, lost
 from tests.live.two_sites import COMMON, HANG_SECONDS, SOURCE, ask, missing_at, promote, two_sites
 from tests.waiting import wait_until
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import sole_primary
 from topologies.plan.config_files import CONFIG, SCRIPTS
 
@@ -39,8 +39,8 @@ def test_crashes_and_promotions_in_both_directions_lose_nothing(engine, tmp_path
             ledger = fill(old.access(), f"at-{old.name}", 100)
             sites.wait_in_sync()
             sites.crash(new, "node-1")
-            sites.crash(old, sole_primary(observe(old.access())))
-            assert observe(new.access()).is_standby
+            sites.crash(old, sole_primary(observe_stack(old.access())))
+            assert observe_stack(new.access()).is_standby
             sites.wait_in_sync()
             assert missing_at(new, ledger) == []
             with Load(old.access(), f"to-{new.name}") as load:

@@ -27,7 +27,7 @@ from tests.live.two_sites import (
 )
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.monitoring.kept_connection import Server
 from topologies.monitoring.roles import Roles
 from topologies.operations.converge.hand_back import sole_primary
@@ -61,7 +61,7 @@ def test_the_standby_serves_reads_refuses_writes_and_is_unknown_to_the_primary(s
     with pytest.raises(redis.ReadOnlyError):
         ask(sites.standby.access(), "node-1", "SET", "key", "value", user="app")
     source = sites.source.access()
-    assert ask(source, sole_primary(observe(source)), "INFO")["min_slaves_good_slaves"] == 2
+    assert ask(source, sole_primary(observe_stack(source)), "INFO")["min_slaves_good_slaves"] == 2
     sites.standby.script("status").ok().says("ok: standby,")
     sites.source.script("status").ok().says(f"{sites.standby.name} is its standby")
 
@@ -87,13 +87,13 @@ def test_the_drill_lose_site_meets_its_objectives(sites, tmp_path):
 
 def test_it_follows_through_a_failover_and_never_counts_as_a_replica(sites):
     source = sites.source.access()
-    old = sole_primary(observe(source))
+    old = sole_primary(observe_stack(source))
     sites.docker(sites.source, "kill", old)
     sites.source.wait_promoted(source, old, HANG_SECONDS)
     with Load(source, "failover") as load:
         load.wait_for(100)
     wait_until("the new primary's writes", lambda: " ".join(missing_at(sites.standby, load.ledger)[:3]), HANG_SECONDS)
-    new = sole_primary(observe(source))
+    new = sole_primary(observe_stack(source))
     (last,) = {node.name for node in source.inventory.data_nodes} - {old, new}
     sites.docker(sites.source, "kill", last)
     wait_for_status(sites.standby, "has no link to the other site")
@@ -118,10 +118,10 @@ def test_a_link_that_was_cut_for_30_seconds_resumes_without_a_full_copy(sites):
 def test_a_slow_link_shows_as_lag_and_a_planned_promotion_leaves_the_source_alone(sites):
     source, copies = sites.source.access(), sites.full_copies()
     with sites.slow_link(kilobits=1000):
-        ask(source, sole_primary(observe(source)), "SET", "large", "x" * 10_000_000)
+        ask(source, sole_primary(observe_stack(source)), "SET", "large", "x" * 10_000_000)
         sites.standby.script("promote").failed(ExitCode.MISSED).says("bytes behind", "still takes the writes")
         wait_for_status(sites.standby, "lags behind the other site")
-        ask(source, sole_primary(observe(source)), "DEL", "large")
+        ask(source, sole_primary(observe_stack(source)), "DEL", "large")
     assert_follows(sites, "slow")
     assert sites.full_copies() == copies
 
@@ -131,7 +131,7 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
     before = fill(source, "before", 500)
     sites.wait_in_sync()
     with sites.cut_link():
-        ask(source, sole_primary(observe(source)), "SET", "only-at-old-site", "1")
+        ask(source, sole_primary(observe_stack(source)), "SET", "only-at-old-site", "1")
         sites.source.wait_healthy(source, HANG_SECONDS)
         sites.machines.tell("lose", "1")
     sites.standby.script("promote").failed(ExitCode.UNREACHABLE).says("--accept-loss")
@@ -142,7 +142,9 @@ def test_a_site_that_returns_after_a_forced_promotion_is_fenced_and_keeps_its_ex
     after = fill(sites.standby.access(), "after", 100)
 
     sites.machines.tell("restart", "1")
-    wait_until("the old site", lambda: " ".join(node.name for node in observe(source).nodes if not node.reachable), HANG_SECONDS)
+    wait_until(
+        "the old site", lambda: " ".join(node.name for node in observe_stack(source).nodes if not node.reachable), HANG_SECONDS
+    )
     nodes = [node.name for node in source.inventory.data_nodes]
     wait_until("the fence", lambda: " ".join(node for node in nodes if not is_paused(source, node)), HANG_SECONDS)
     sites.source.script("status").failed(ExitCode.MISSED).says(
@@ -166,12 +168,12 @@ def test_up_makes_a_replaced_site_the_standby(sites):
 
 def test_a_replica_that_somebody_has_hidden_is_no_standby(sites):
     source = sites.source.access()
-    replica = next(node.name for node in observe(source).nodes if node.info and not node.is_primary)
+    replica = next(node.name for node in observe_stack(source).nodes if node.info and not node.is_primary)
     ask(source, replica, "CONFIG", "SET", "replica-announced", "no")
     ask(source, replica, "CONFIG", "REWRITE")
-    assert not observe(source).of(replica).is_standby
+    assert not observe_stack(source).of(replica).is_standby
     sites.crash(sites.source, replica)
-    assert not observe(source).of(replica).is_standby
+    assert not observe_stack(source).of(replica).is_standby
 
 
 def test_a_source_whose_volume_was_rolled_back_is_refused_although_it_has_every_key(sites):
@@ -200,7 +202,7 @@ def test_a_source_whose_volume_was_rolled_back_is_refused_although_it_has_every_
 
 def test_an_interrupted_promotion_is_finished_and_up_keeps_the_swapped_roles(sites):
     source = sites.source.access()
-    ledger, found = fill(source, "interrupted", 100), observe(source)
+    ledger, found = fill(source, "interrupted", 100), observe_stack(source)
     with Fleet(source) as fleet:
         send(fleet, source, [*stop_watching(found, source.inventory), into_standby(found.of(sole_primary(found)))])
     promote(sites.standby)
@@ -220,7 +222,7 @@ def test_status_names_the_promotion_that_has_left_both_sites_without_writes(site
     ledger = fill(source, "half", 100)
     sites.docker(sites.standby, "exec", "node-1", "sh", "-c", f"echo {int(time.time()) + 1} > /data/site/promoted")
     with Fleet(source) as fleet:
-        demote(fleet, source, observe(source))
+        demote(fleet, source, observe_stack(source))
     for stack in (sites.source, sites.standby):
         wait_for_status(stack, "neither site takes writes")
         advice = json.loads(stack.script("status", "--json").failed().output)["advice"]
@@ -239,7 +241,7 @@ def empty_the_site_that_takes_writes(sites):
     for verb in ("kill", "start"):
         sites.docker(sites.standby, verb, "node-1")
     wait_for_status(sites.source, "the other site came back with older or much less data")
-    assert all(node.keys >= len(ledger.acknowledged) for node in observe(sites.source.access()).nodes if node.info)
+    assert all(node.keys >= len(ledger.acknowledged) for node in observe_stack(sites.source.access()).nodes if node.info)
     assert missing_at(sites.source, ledger) == []
     return ledger
 

@@ -305,7 +305,7 @@ def test_what_applications_wrote_while_the_files_came_is_not_replaced_unless_it_
     monkeypatch.setattr(restore_module, "start_nodes", lambda *_: holding(0))
     monkeypatch.setattr(restore_module, "_read_capacities", lambda *_: {state.name: ROOMY})
     monkeypatch.setattr(restore_module, "close_for_backup", lambda *arguments: arguments[-1]())
-    monkeypatch.setattr(restore_module, "observe", lambda _: holding(3))
+    monkeypatch.setattr(restore_module, "observe_stack", lambda _: holding(3))
     monkeypatch.setattr(restore_module, "run_job", lambda *_, on_prepared, **__: on_prepared())
     access = Access(inventory=shop, credentials=Credentials.of({}))
     one = manifest((record(1),), topology="standalone", shard_count=1)
@@ -322,13 +322,13 @@ def test_files_are_not_exchanged_below_a_primary_that_was_promoted_while_they_ca
     slots = dict(zip(("node-1-1", "node-2-1", "node-3-1"), CLUSTER_SLOTS, strict=True))
     before = observed(shop, slots)
     files = assign_files(manifest(WHOLE), before, shop)
-    monkeypatch.setattr(restore_module, "observe", lambda _: before)
+    monkeypatch.setattr(restore_module, "observe_stack", lambda _: before)
     _require_unchanged(access, manifest(WHOLE), None, files, given_up=True)
 
     states = {node.name: node for node in before.nodes}
     swapped = {"node-1-1": states["node-1-2"], "node-1-2": states["node-1-1"]}
     nodes = tuple(dataclasses.replace(swapped.get(name, state), name=name) for name, state in states.items())
-    monkeypatch.setattr(restore_module, "observe", lambda _: dataclasses.replace(before, nodes=nodes))
+    monkeypatch.setattr(restore_module, "observe_stack", lambda _: dataclasses.replace(before, nodes=nodes))
     with pytest.raises(CheckFailed, match=r"node-1-2 became primary.* Nothing was replaced"):
         _require_unchanged(access, manifest(WHOLE), None, files, given_up=True)
 

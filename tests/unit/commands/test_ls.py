@@ -48,7 +48,7 @@ def listed(monkeypatch, capsys):
 
     monkeypatch.delenv("PULUMI_BACKEND_URL", raising=False)
     monkeypatch.setattr(ls, "noted_programs", dict)
-    monkeypatch.setattr(ls, "examine_now", lambda access: Facts(INVENTORY, access.seen))
+    monkeypatch.setattr(ls, "examine_stack", lambda access: Facts(INVENTORY, access.seen))
     return run
 
 

@@ -23,7 +23,7 @@ from tests.unit.observations import (
 from topologies.commands._status import data, exit_code_of, size, view
 from topologies.commands.cli import client_options, exec_command
 from topologies.errors import ExitCode
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.node_summary import describe_persistence, summarize_nodes
 from topologies.health.observing.observation import NodeState
 from topologies.stack.inventory import Access, Credentials, Inventory
@@ -37,13 +37,13 @@ def shown(inventory: Inventory, states: dict[str, NodeState], width: int = 140) 
     seen = observed(inventory, states)
     out = io.StringIO()
     console = Console(file=out, width=width)
-    console.print(view(seen, inventory, verdict(seen, inventory), ("a hint",)))
+    console.print(view(seen, inventory, diagnose_servers(seen, inventory), ("a hint",)))
     return out.getvalue()
 
 
 def ended(inventory: Inventory, states: dict[str, NodeState]) -> ExitCode:
     seen = observed(inventory, states)
-    return exit_code_of(seen, verdict(seen, inventory))
+    return exit_code_of(seen, diagnose_servers(seen, inventory))
 
 
 @pytest.mark.parametrize("width", range(60, 125, 4))
@@ -88,7 +88,7 @@ def test_every_reason_is_listed_when_there_are_several() -> None:
 
 def test_json_is_complete_and_plain() -> None:
     seen = observed(SENTINEL, watched(SENTINEL) | {"node-3": silent("node-3")})
-    found = json.loads(json.dumps(data(seen, SENTINEL, verdict(seen, SENTINEL), ())))
+    found = json.loads(json.dumps(data(seen, SENTINEL, diagnose_servers(seen, SENTINEL), ())))
     assert found["state"] == "degraded"
     assert [node["node"] for node in found["nodes"]] == [n.name for n in (*SENTINEL.data_nodes, *SENTINEL.sentinels)]
     replica = found["nodes"][1]

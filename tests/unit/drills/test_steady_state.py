@@ -63,7 +63,7 @@ def test_a_primary_is_asked_with_a_key_that_it_serves_now(monkeypatch: pytest.Mo
         asked[node.name] = key_slot(key.encode())
         return True
 
-    monkeypatch.setattr(steady_state, "observe", lambda _access: seen)
+    monkeypatch.setattr(steady_state, "observe_stack", lambda _access: seen)
     monkeypatch.setattr(steady_state, "accepts_writes", accepts_writes)
     access = Access(inventory=inventory, credentials=Credentials.of({}))
     steady_state.node_states(access, "final", 0, {1: ((16000, 16383),), 2: ((0, 100),), 3: ((101, 15999),)}, "run")

@@ -163,12 +163,12 @@ def returning(monkeypatch: pytest.MonkeyPatch) -> Return:
     cut_over.Flows.return_value.copy.side_effect = note("copied")  # type: ignore[attr-defined]
     monkeypatch.setattr(cut_over, "source_writes", lambda *_, **__: nullcontext(made.server))
     monkeypatch.setattr(cut_over, "read_record", made.record)
-    monkeypatch.setattr(cut_over, "observe", made.look)
+    monkeypatch.setattr(cut_over, "observe_stack", made.look)
     monkeypatch.setattr(return_risk, "stack_as_source", MagicMock())
     monkeypatch.setattr(return_risk, "source_writes", lambda _: nullcontext(made.server))
     monkeypatch.setattr(cut_over, "prepared_mark", MagicMock())
     monkeypatch.setattr(closed_nodes, "prepared_mark", MagicMock())
-    monkeypatch.setattr(closed_nodes, "observe", lambda _: observed(ACCESS.inventory, replicated(ACCESS.inventory)))
+    monkeypatch.setattr(closed_nodes, "observe_stack", lambda _: observed(ACCESS.inventory, replicated(ACCESS.inventory)))
     monkeypatch.setattr(closed_nodes, "_run_on_all", lambda _containers, _nodes, script: made.done.append(script))
     return made
 
@@ -213,7 +213,7 @@ def test_a_return_does_not_delete_what_only_the_source_holds(returning: Return) 
 def abandoned(returning: Return, monkeypatch: pytest.MonkeyPatch) -> Return:
     """The same, for `abandon`."""
     for name, value in {
-        "read_record": returning.record, "observe": returning.look,
+        "read_record": returning.record, "observe_stack": returning.look,
         "source_to_release": lambda *_: nullcontext(returning.server), "release_source": lambda _: None,
         "find_targets": lambda _: None, "empty": lambda *_: returning.done.append("emptied"),
         **dict.fromkeys(("give_up", "forget_everything"), lambda _: returning.done.append("forgotten")),
@@ -247,7 +247,7 @@ def test_only_a_stack_that_was_closed_all_the_time_is_emptied(
     """An application may have written where one node is open."""
     abandoned.state = "copying"
     closed = {name: replace(blank(name), closed_for="migration-from-shop") for name in ("node-1", "node-2")}
-    monkeypatch.setattr(abandon, "observe", lambda _: observed(ACCESS.inventory, {**closed, "node-3": last_node}))
+    monkeypatch.setattr(abandon, "observe_stack", lambda _: observed(ACCESS.inventory, {**closed, "node-3": last_node}))
     assert abandon.abandon(ACCESS) is is_emptied
     assert ("emptied" in abandoned.done) is is_emptied
     assert abandoned.done[-1] == "forgotten"

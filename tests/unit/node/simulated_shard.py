@@ -196,7 +196,7 @@ def hand_over_in_python(shard, monkeypatch):
     states |= {name: sentinel(inventory, name) for name, answer in shard.answers.items() if answer != DOWN}
     shard.is_awaited = True
     monkeypatch.setattr(switchover, "Fleet", lambda _: nullcontext(SimpleNamespace(links=links)))
-    monkeypatch.setattr(switchover, "look", lambda *_: observed(inventory, states))
+    monkeypatch.setattr(switchover, "observe_fleet", lambda *_: observed(inventory, states))
     monkeypatch.setattr(switchover, "pass_on_primary", lambda *_: None)  # these sentinels do not talk to each other
     monkeypatch.setattr(waiting, "time", shard.clock)
     monkeypatch.setattr(switchover, "time", shard.clock, raising=False)

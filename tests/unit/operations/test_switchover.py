@@ -104,7 +104,7 @@ def test_another_replica_than_the_named_one_is_no_success(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(Stack, "access", lambda _stack: access_of("sentinel"))
-    monkeypatch.setattr(script, "observe", lambda _access: pytest.fail("sentinels have no URL to compare"))
+    monkeypatch.setattr(script, "observe_stack", lambda _access: pytest.fail("sentinels have no URL to compare"))
     monkeypatch.setattr(script, "publish_primary", lambda *_: pytest.fail("sentinels have no URL to publish"))
     monkeypatch.setattr(script, "switchover", lambda *_, **__: Switched(1, "node-1", "node-3", 0.5))
     assert exit_code(script.main, ["--stack", "shop", "--to", "node-3"]) == ExitCode.OK

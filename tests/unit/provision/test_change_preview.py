@@ -104,7 +104,7 @@ def test_servers_are_asked_where_they_are_with_the_certificates_that_they_trust(
 
     monkeypatch.setattr(change_preview, "read_file", lambda *words: files[words[-1]])
     monkeypatch.setattr(change_preview, "Fleet", connect)
-    monkeypatch.setattr(change_preview, "look", lambda _fleet, _inventory: cluster_seen(3))
+    monkeypatch.setattr(change_preview, "observe_fleet", lambda _fleet, _inventory: cluster_seen(3))
     containers = tuple(replace(one, docker_host="c", endpoints={6380: ("10.0.0.3", 7000)}) for one in standing(plan))
     state = engine_with(plan, containers=containers, volumes=(FoundVolume(plan.config_volume, {}),))
     assert change_preview.data_refusal(cast(DockerClient, None), state, plan, ()) is None

@@ -59,7 +59,7 @@ def test_only_the_data_of_nodes_that_this_update_has_moved_is_deleted(monkeypatc
     engine = SimpleNamespace(api=SimpleNamespace(remove_volume=deleted.append, address="ssh://old", containers=lambda **_: users))
     stack = SimpleNamespace(access=lambda: SimpleNamespace(inventory=shop))
     monkeypatch.setattr(module, "volumes_of", lambda *_: (node.volume,))
-    monkeypatch.setattr(module, "observe", lambda _: observed(shop, {node.name: primary(node.name)}))
+    monkeypatch.setattr(module, "observe_stack", lambda _: observed(shop, {node.name: primary(node.name)}))
     monkeypatch.setattr(module, "files_on", lambda *_: ())
     with pytest.raises(
         CheckFailed, match=f"only copy.*rm --force {node.container}`.*`docker -H ssh://old volume rm {node.volume}`"

@@ -31,7 +31,7 @@ def forgotten(monkeypatch):
         silent, found = {node.docker_host for node in away}, []
         engines = {name: Unreachable(name) if name in silent else object() for name in inventory.docker_hosts}
         monkeypatch.setattr(overdue_host, "clients_or_errors", lambda _: engines)
-        monkeypatch.setattr(overdue_host, "observe", lambda _: observed(inventory, states))
+        monkeypatch.setattr(overdue_host, "observe_stack", lambda _: observed(inventory, states))
         monkeypatch.setattr(overdue_host, "seconds_down", lambda *_: seconds)
         monkeypatch.setattr(overdue_host, "forget", lambda _stack, host, **_: found.append(host))
         overdue_host.forget_if_due(SimpleNamespace(access=lambda: SimpleNamespace(inventory=inventory)))

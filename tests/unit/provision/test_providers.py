@@ -34,7 +34,7 @@ def running(monkeypatch: pytest.MonkeyPatch) -> dict[str, NodeState]:
         inventory = inventory_of(topology)
         states = formed(inventory) if topology == "cluster" else {"node-1": primary("node-1")}
         nodes |= states
-    monkeypatch.setattr(gather, "look", lambda _fleet, inventory: observed(inventory, nodes))
+    monkeypatch.setattr(gather, "observe_fleet", lambda _fleet, inventory: observed(inventory, nodes))
     monkeypatch.setattr(gather, "settings_drift", lambda *_: ())
     monkeypatch.setattr(gather, "container_drift", lambda _: ())
     return nodes

@@ -285,7 +285,7 @@ def test_data_that_no_volume_has_is_not_promised_to_be_kept(
     monkeypatch.setattr(PulumiStack, "run_in_terminal", destroy)
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(module, "Fleet", nullcontext)
-    monkeypatch.setattr(module, "look", lambda *_: seen)
+    monkeypatch.setattr(module, "observe_fleet", lambda *_: seen)
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
     if accepts_loss:
         assert take_down(cluster(), "keep") == ExitCode.OK
@@ -304,7 +304,7 @@ def test_a_server_that_hangs_may_have_data_that_no_volume_has(engine: Engine, mo
     monkeypatch.setattr(PulumiStack, "run_in_terminal", lambda *_: pytest.fail("the stack was destroyed"))
     monkeypatch.setattr(module, "recover", lambda *_, **__: recovery.StackState())
     monkeypatch.setattr(module, "Fleet", nullcontext)
-    monkeypatch.setattr(module, "look", lambda *_: observed(inventory, {}))
+    monkeypatch.setattr(module, "observe_fleet", lambda *_: observed(inventory, {}))
     monkeypatch.setattr(module, "temporary_primaries", lambda _: ())
     monkeypatch.setattr(module, "may_hide_changes", lambda *_: True)
     with pytest.raises(UsageError, match="node-1 runs but does not answer"):

@@ -15,7 +15,7 @@ from tests.unit.fake_connections import FakeFleet, FakeLink
 from tests.unit.observations import blank, formed, inventory_of, observed, replicated
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import Busy, CheckFailed, HoldsData, Unreachable
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import Observation
@@ -136,7 +136,7 @@ class Shop:
             self.servers[node.name] = Server(node, {IDENTITY_PARAMETER: title}, users={"default": ["off"]})
             restore_users(cast(Link, self.servers[node.name]), ACCESS)
         monkeypatch.setattr(closed_nodes, "Fleet", self.connect)
-        monkeypatch.setattr(closed_nodes, "observe", lambda _: self.observe())
+        monkeypatch.setattr(closed_nodes, "observe_stack", lambda _: self.observe())
 
     def interrupt(self, at: int, error: BaseException) -> None:
         self.steps, self.at, self.error = 0, at, error
@@ -301,9 +301,9 @@ def test_the_mark_in_the_title_leaves_the_rest_as_it_is() -> None:
 
 def test_a_closed_stack_serves_nobody_whatever_its_shape_and_other_work_has_to_wait() -> None:
     states = replicated(INVENTORY)
-    assert verdict(observed(INVENTORY, states), INVENTORY).state is StackState.OK
+    assert diagnose_servers(observed(INVENTORY, states), INVENTORY).state is StackState.OK
     observation = observed(INVENTORY, {name: replace(state, closed_for=BACKUP) for name, state in states.items()})
-    found = verdict(observation, INVENTORY)
+    found = diagnose_servers(observation, INVENTORY)
     assert found.state is StackState.DOWN
     assert BACKUP in found.reasons[0]
     assert shape_problems(observation, INVENTORY) == ()
@@ -313,7 +313,7 @@ def test_a_closed_stack_serves_nobody_whatever_its_shape_and_other_work_has_to_w
 
 def test_nobody_is_told_to_restore_again_over_a_primary_that_is_open() -> None:
     states = replicated(INVENTORY)
-    found = verdict(observed(INVENTORY, {**states, "node-2": replace(states["node-2"], closed_for=BACKUP)}), INVENTORY)
+    found = diagnose_servers(observed(INVENTORY, {**states, "node-2": replace(states["node-2"], closed_for=BACKUP)}), INVENTORY)
     assert found.state is StackState.DEGRADED
     assert [step.remedy for step in found.advice] == [Remedy.UP]
 

@@ -77,7 +77,7 @@ def test_one_agent_at_a_time_acts_until_the_layout_is_safe(data, machines, shard
 )
 def test_it_gives_way_to_an_operation(monkeypatch, announced, expected):
     answers, promoted = iter(announced), []
-    monkeypatch.setattr(agent, "look", lambda *_: observed(STACK, formed(STACK, GATHERED)))
+    monkeypatch.setattr(agent, "observe_fleet", lambda *_: observed(STACK, formed(STACK, GATHERED)))
     monkeypatch.setattr(agent, "Fleet", nullcontext)
     monkeypatch.setattr(agent, "announce", lambda *_: True)
     monkeypatch.setattr(agent, "is_announced", lambda *_: next(answers))

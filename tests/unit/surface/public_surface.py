@@ -31,7 +31,7 @@ from topologies.docker.swarm.host_check import HostFacts, HostProblem
 from topologies.drills.definition import catalogue
 from topologies.drills.workloads.registry import GROUPS, WORKLOADS
 from topologies.errors import ExitCode
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.migration.cut_over import Switch
 from topologies.migration.source_flows import Status
 from topologies.monitoring.alerts import ALERTS
@@ -191,7 +191,7 @@ def _printed_keys() -> Iterator[str]:
     yield from json_keys("json drill workloads ", _printed("drill", "workloads"))
     inventory = inventory_of("cluster")
     observation = observed(inventory, formed(inventory) | {"node-1-2": silent("node-1-2")})
-    yield from json_keys("json status ", _status.data(observation, inventory, verdict(observation, inventory), ()))
+    yield from json_keys("json status ", _status.data(observation, inventory, diagnose_servers(observation, inventory), ()))
     yield from json_keys("json advise ", advise.data(judged(shard(*USERS, *PAGES, key("cart:all", "hash", 50 * MIB)))))
     for path, printed in PRINTED_CLASSES.items():
         yield from (f"json {path}.{field.name}" for field in fields(printed))

@@ -37,7 +37,7 @@ from topologies.data.digest import Comparison, of_data
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.docker.engine.stack_engines import StackEngines
 from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined, UsageError
-from topologies.health.observing.observation import ClusterView, Observation, observe
+from topologies.health.observing.observation import ClusterView, Observation, observe_stack
 from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.monitoring.operations import noted
 from topologies.operations.converge.closed_nodes import open_nodes, telling_what_stays_closed
@@ -299,7 +299,7 @@ def _require_unchanged(
     Raises CheckFailed when they have written something, unless that is given up, or when another node was promoted, because only
     the former primary has the files; FilesDoNotFit when slots have moved.
     """
-    observation = observe(access)
+    observation = observe_stack(access)
     present, _ = _choose_files(manifest, observation, access.inventory, shard)
     if present != files:
         new = ", ".join(sorted(present.keys() - files.keys()))
@@ -375,7 +375,7 @@ def _await_serving(access: Access, primaries: Collection[NodeEntry], seconds: fl
     seconds += 3 * cluster.node_timeout_ms / 1000 if cluster else 0  # peers clear the FAIL flag after two node timeouts
     wait_until(
         "the cluster to accept the restored primaries",
-        lambda: ", ".join(not_serving(observe(access), primaries)),
+        lambda: ", ".join(not_serving(observe_stack(access), primaries)),
         round(seconds),
         POLL_SECONDS,
         remedy=Remedy.STATUS(access.inventory.stack),
@@ -401,7 +401,7 @@ def _is_proven_by_files(
     if manifest.digest is None:
         return False
     digests = manifest.digest["shards"]
-    serving = serving_primaries(observe(access), access.inventory)
+    serving = serving_primaries(observe_stack(access), access.inventory)
     for name, shard in files.items():
         reason = doubt(of_data(digests[str(shard.shard)]), (manifest.engine, manifest.version), loaded[name])
         if reason or serving.get(name) != shard.slots:
@@ -418,7 +418,7 @@ def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, repor
     report("comparing digests" if manifest.digest else "the catalogue has no digest to compare with")
     try:
         restored = {shard.slots for shard in result.files.values()}
-        serving = serving_primaries(observe(access), access.inventory)  # there may have been a failover
+        serving = serving_primaries(observe_stack(access), access.inventory)  # there may have been a failover
         files = assign_shard_file(manifest, {name: slots for name, slots in serving.items() if slots in restored})
         if len(files) != len(result.files):
             raise CheckFailed(f"{len(files)} primaries serve the {len(result.files)} restored shards; run the same command again")

@@ -13,7 +13,7 @@ from topologies.backup.stack_backups import StackBackups
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, HoldsData
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.closed_nodes import NOT_EMPTY, close_empty_volume, open_nodes
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.spec.fields.backup import BackupSettings
@@ -49,7 +49,7 @@ def restore_new_stack(access: Access, source: Mapping[str, str], report: Report)
     try:
         restored = restore(backups, access, manifest, replace=False, report=report, within_up=True)
     except HoldsData as error:
-        new = [node.name for node in observe(access).closed_nodes if node.closed_for == backup_to_come(source["stack"])]
+        new = [node.name for node in observe_stack(access).closed_nodes if node.closed_for == backup_to_come(source["stack"])]
         open_nodes(access, Containers(access.inventory), [access.inventory.node(name) for name in new])
         report(f"restore_from is left alone: {error}")
         return "left alone: it holds data"

@@ -10,7 +10,7 @@ from topologies.backup.stack_backups import StackBackups
 from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.closed_nodes import open_next_starts, open_nodes
 from topologies.stack.inventory import Access
 from topologies.stack.lock import RESTORE
@@ -51,7 +51,7 @@ def abandon(access: Access) -> list[str]:
 
 
 def _open_running_nodes(access: Access, containers: Containers) -> list[str]:
-    observation = observe(access)
+    observation = observe_stack(access)
     closed = [access.inventory.node(node.name) for node in observation.closed_nodes]
     open_nodes(access, containers, closed)
     # An earlier release could leave nodes that were open, but closed from their next start.

@@ -8,7 +8,7 @@ from topologies.backup.restore.compatibility import serving_primaries
 from topologies.backup.restore.damaged_nodes import damaged_nodes, set_files_aside
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import HoldsData, Unreachable
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.converge.closed_nodes import FOLDER, close_nodes, open_unchanged_nodes
 from topologies.operations.converge.lost_data import refuse_lost_data
 from topologies.operations.reshard.journal import no_moves
@@ -34,7 +34,7 @@ def start_nodes(
     containers.start(inventory.data_nodes)
     wait = Wait("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
     while True:
-        observation = observe(access)
+        observation = observe_stack(access)
         observation.require_no_standby("loading data")
         refuse_lost_data(access, observation, inventory)
         states = [observation.of(node.name) for node in inventory.data_nodes]
@@ -85,7 +85,7 @@ def start_stopped_nodes(access: Access, containers: Containers) -> None:
 
 
 def _first_silent(access: Access, nodes: Collection[NodeEntry]) -> str | None:
-    observation = observe(access)
+    observation = observe_stack(access)
     return next((problem for node in nodes if (problem := observation.of(node.name).problem)), None)
 
 

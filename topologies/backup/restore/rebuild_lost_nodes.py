@@ -17,7 +17,7 @@ from topologies.docker.engine.stack_engines import StackEngines
 from topologies.docker.state.update_stack import update_stack
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.health.diagnosing.lost_shards import lost_shards
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.closed_nodes import close_empty_volume, close_nodes
 from topologies.operations.converge.lost_data import place_blank_nodes
 from topologies.plan.nodes import LABEL_PREFIX
@@ -76,7 +76,7 @@ def _update_unless_slots_must_move(access: Access) -> str:
 
 def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> bool:
     """Close the shards whose nodes are all blank, and give them their roles and slots; returns whether there were any."""
-    if not lost_shards(observe(access), access.inventory):
+    if not lost_shards(observe_stack(access), access.inventory):
         return False
     with locks_of(access).hold(RESTORE):
         _close_blank_nodes(access, backup)
@@ -89,7 +89,7 @@ def _start(access: Access, nodes: Collection[NodeEntry]) -> None:
     Containers(access.inventory).start(nodes)
 
     def silent() -> str:
-        observation = observe(access)
+        observation = observe_stack(access)
         return "; ".join(problem for node in nodes if (problem := observation.of(node.name).problem))
 
     with contextlib.suppress(Unreachable):  # a node may be waiting for a missing peer; the restore requires an answer later
@@ -98,7 +98,7 @@ def _start(access: Access, nodes: Collection[NodeEntry]) -> None:
 
 def _close_blank_nodes(access: Access, backup: str, missing: Collection[str] = ()) -> None:
     inventory = access.inventory
-    lost = lost_shards(observe(access), inventory, missing)
+    lost = lost_shards(observe_stack(access), inventory, missing)
     if blank := [inventory.node(name) for shard in lost for name in shard.nodes if name not in missing]:
         close_nodes(access, Containers(inventory), blank, backup)
 

@@ -37,7 +37,7 @@ from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, Scra
 from topologies.data.snapshot_digest import digest_scratch
 from topologies.data.stack_digest import digest_stack
 from topologies.errors import CheckFailed, HoldsData, InvalidInput, ToolkitError, Undetermined, Unreachable
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.servers.capacity import Capacity, more_memory, read_capacity
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import data_memory_bytes, databases_with_keys
@@ -365,7 +365,7 @@ def _await_replicas(access: Access) -> None:
     wanted: dict[str, int] = {}
 
     def lagging() -> str:
-        observation = observe(access)
+        observation = observe_stack(access)
         primaries = {node.name: link for node in observation.answering if node.is_primary and (link := node.replication)}
         behind = []
         for name, primary in primaries.items():

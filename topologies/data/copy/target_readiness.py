@@ -9,7 +9,7 @@ from functools import partial
 from topologies.data.copy.target_shards import TargetShards
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, Link, Refused
 from topologies.servers.replies import info_fields
@@ -61,7 +61,7 @@ def require_disk(access: Access, data_bytes: Mapping[str, float]) -> None:
         return
     by_address = {inventory.node(name).address: size for name, size in data_bytes.items()}
     needed = dict(data_bytes)
-    for node in observe(access).answering:
+    for node in observe_stack(access).answering:
         if node.replication and node.replication.primary_address in by_address:
             needed[node.name] = by_address[node.replication.primary_address]
     with ThreadPoolExecutor() as pool:

@@ -9,7 +9,7 @@ from typing import Any
 from redis.crc import REDIS_CLUSTER_HASH_SLOTS, key_slot
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.parameters import MEMORY_LIMITS, declared_limits
 from topologies.health.observing.slots import cluster_slots, require_all_slots
 from topologies.remedies import Remedy
@@ -57,7 +57,7 @@ def find_targets(access: Access) -> TargetShards:
     """The present primaries; raises Unreachable or CheckFailed unless every slot, or the one primary, is served."""
     inventory = access.inventory
     with Fleet(access, inventory.data_nodes) as fleet:
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
     if inventory.topology == "cluster":
         slots = cluster_slots(observation, inventory)
         require_all_slots(slots)

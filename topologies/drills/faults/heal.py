@@ -8,7 +8,7 @@ from topologies.drills.faults.network import remove_rules
 from topologies.drills.faults.node_loss import create_missing_nodes
 from topologies.drills.faults.process import ensure_all_running, ensure_running, restart_hung_server, resume_server
 from topologies.drills.steady_state import find_problem
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import DRILL
@@ -34,7 +34,7 @@ def heal_stack(access: Access) -> list[str]:
     containers = StackContainers(access.inventory)
     lock.require_no_living_drill(containers)
     with locks_of(access).hold(DRILL):
-        return _heal(access, containers, observe(access))
+        return _heal(access, containers, observe_stack(access))
 
 
 def _heal(access: Access, containers: StackContainers, observation: Observation) -> list[str]:

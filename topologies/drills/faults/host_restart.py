@@ -12,7 +12,7 @@ from topologies.drills.faults.process import Stop
 from topologies.errors import Unreachable
 from topologies.health.diagnosing.guarantees import host_loss_problems
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.spreader.steadiness import FLAP_SECONDS
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.util.progress import Report
@@ -63,7 +63,7 @@ class RestartHost(LoseHost):
         inventory = self._access.inventory
         wait = Wait("a safe layout", inventory.declared.healing.steady_seconds + SPREAD_SECONDS, POLL_SECONDS)
         while True:
-            observation = observe(self._access)
+            observation = observe_stack(self._access)
             if not (problems := [*shape_problems(observation, inventory), *host_loss_problems(observation, inventory)]):
                 self._report(f"  the stack survives the loss of any host again, {wait.elapsed:.0f} s after all nodes were back")
                 return None

@@ -6,7 +6,7 @@ from typing import ClassVar
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.slots import ClusterSlots, cluster_slots
 from topologies.operations.reshard.move_slots import MoveResult, abort, carry_out
 from topologies.operations.reshard.proposal import Unfinished, propose
@@ -60,7 +60,7 @@ class Reshard(Fault):
     def _cluster(self) -> ClusterSlots:
         inventory = self._access.inventory
         with Fleet(self._access, inventory.data_nodes) as fleet:
-            return cluster_slots(look(fleet, inventory), inventory)
+            return cluster_slots(observe_fleet(fleet, inventory), inventory)
 
     def inject(self) -> str:
         proposal = propose(self._access, {str(shard): 0.0 for shard in self.shards})

@@ -10,7 +10,7 @@ from topologies.drills import steady_state
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, endpoint
@@ -113,7 +113,7 @@ class Rotate(Fault):
 
     def _current_primaries(self) -> Mapping[int, str]:
         inventory = self._after.inventory
-        return steady_state.current_roles(observe(self._after), inventory).primaries
+        return steady_state.current_roles(observe_stack(self._after), inventory).primaries
 
     def heal(self) -> str:
         if self._is_unfinished:

@@ -10,7 +10,7 @@ from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import START_SECONDS, KillAndKeepDown, ensure_all_running
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.problems import find_problems
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.actions import Action
 from topologies.operations.converge.standby_links import await_links
 from topologies.operations.converge.standby_roles import MARK, SAVE_ROLE, send, stop_watching
@@ -39,10 +39,10 @@ class LoseSite(KillAndKeepDown):
         self._standby = standby
 
     def prepare(self) -> None:
-        there = observe(self._standby.access)
+        there = observe_stack(self._standby.access)
         if not there.is_standby or find_problems(there, self._standby.inventory):
             raise FaultFailed(f"{there.stack} is no healthy standby", Remedy.STATUS(there.stack))
-        self._before = observe(self._site.access)
+        self._before = observe_stack(self._site.access)
         prepare_to_follow(self._site, self._before, self._standby)
 
     def inject(self) -> str:
@@ -71,8 +71,10 @@ class LoseSite(KillAndKeepDown):
     def _come_back(self) -> None:
         access = self._site.access
         ensure_all_running(self.containers, self.targets)
-        wait_for("all nodes", lambda: "up" if all(node.reachable for node in observe(access).nodes) else None, START_SECONDS)
-        if not observe(self._standby.access).is_standby:
+        wait_for(
+            "all nodes", lambda: "up" if all(node.reachable for node in observe_stack(access).nodes) else None, START_SECONDS
+        )
+        if not observe_stack(self._standby.access).is_standby:
             with Fleet(access) as fleet:
                 await_links(self._site, fleet, self._nodes, self._standby.name, self._report)
         else:  # the drill ended before the promotion

@@ -92,7 +92,7 @@ def diagnose(facts: Facts) -> Diagnosis:
     return Diagnosis(tuple(causes), tuple(warnings), "; ".join(_summary(facts)))
 
 
-def verdict(observation: Observation, inventory: Inventory, refusals: Mapping[str, str] | None = None) -> Diagnosis:
+def diagnose_servers(observation: Observation, inventory: Inventory, refusals: Mapping[str, str] | None = None) -> Diagnosis:
     """Diagnose the servers alone, which is cheap enough to poll. Failovers and drills may have moved the roles."""
     return diagnose(Facts(inventory, observation, refusals or {}, judges_roles=False))
 

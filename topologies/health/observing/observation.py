@@ -288,13 +288,13 @@ def lag_bytes(observation: Observation, inventory: Inventory, name: str) -> int 
     return max(0, source.offset - link.offset) if source else None
 
 
-def observe(access: Access, seconds: float = OBSERVE_SECONDS, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> Observation:
+def observe_stack(access: Access, seconds: float = OBSERVE_SECONDS, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> Observation:
     """Query every node once, on new connections; takes at most about `seconds`."""
     with Fleet(access, timeouts=timeouts) as fleet:
-        return look(fleet, access.inventory, seconds)
+        return observe_fleet(fleet, access.inventory, seconds)
 
 
-def look(fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_SECONDS) -> Observation:
+def observe_fleet(fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_SECONDS) -> Observation:
     """Query every node of a fleet once, on its open connections."""
     started, at = time.perf_counter(), time.time()
     answers = fleet.each(lambda link: _ask_node(link, inventory), seconds=seconds)

@@ -17,7 +17,7 @@ from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.health.observing.observation import Observation, closed_reason, observe
+from topologies.health.observing.observation import Observation, closed_reason, observe_stack
 from topologies.health.observing.parameters import declared_limits
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.servers.closed_for_restore import CHECK, FILE, is_for_migration, is_given_up, with_closed_for
@@ -76,7 +76,7 @@ def close_nodes(
     The data of `nodes` then counts as given up. `last_look` runs once applications are locked out, and may raise to prevent that.
     On any error or interruption, the nodes that were open are reopened.
     """
-    observation = observe(access)
+    observation = observe_stack(access)
     states = {node.name: observation.of(node.name) for node in nodes}
     if silent := next((state for state in states.values() if not state.reachable), None):
         raise CheckFailed(f"{silent.name} could not be closed to applications: {silent.problem}. Nothing was changed")
@@ -181,7 +181,7 @@ def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
         yield
     except BaseException:
         try:
-            if (observation := observe(access)).closed_nodes:
+            if (observation := observe_stack(access)).closed_nodes:
                 report(closed_reason(observation))
         except ToolkitError as error:
             report(f"nodes may still be closed to applications ({error}); see `redis-topologies status`")

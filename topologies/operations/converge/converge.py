@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.gather import try_writes, with_ages
 from topologies.health.observing.drift import settings_drift
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.actions import CONFIRMED, Action, Addresses, Decision, Overdue, Wait, act, decision
 from topologies.operations.converge.closed_nodes import align_replicas
 from topologies.operations.converge.cluster import decide_cluster
@@ -117,11 +117,11 @@ def converge(
         changes, observation = reach_shape(fleet, access, report, seconds, gone, check=check)
         changes += [] if complete else restore_users(access, fleet, report)
         settled = settle_parameters(access, fleet, observation, report)
-        observation = _await_sound(fleet, access, look(fleet, access.inventory) if settled else observation, report)
+        observation = _await_sound(fleet, access, observe_fleet(fleet, access.inventory) if settled else observation, report)
         refusals = try_writes(fleet, observation)
     await_endpoints(access, report)
     update_standby(access, observation, report)
-    for cause in verdict(observation, access.inventory, refusals).causes:  # what only the user can fix
+    for cause in diagnose_servers(observation, access.inventory, refusals).causes:  # what only the user can fix
         if not (cause.problems[0].kind == "closed" and _is_restored_next(observation, access.inventory)):
             report(cause.message)
     return ConvergeResult((*changes, *settled), time.monotonic() - started, observation)
@@ -148,7 +148,7 @@ def _await_sound(fleet: Fleet, access: Access, observation: Observation, report:
             ways = _ways_out(observation, inventory)
             raise CheckFailed(f"stack {inventory.stack} has its declared shape, but not everything works:\n{listed}\n", ways)
         _pause(now - quiet_since)
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
     return observation
 
 
@@ -184,7 +184,7 @@ def reach_shape(
     refusals: list[str] = []
     is_placed = False
     while True:
-        observation = _dated(look(fleet, inventory), inventory)
+        observation = _dated(observe_fleet(fleet, inventory), inventory)
         refuse_strangers(observation)
         check(observation, inventory)
         align_replicas(access, observation, report)
@@ -195,7 +195,7 @@ def reach_shape(
                 is_placed, started = True, time.monotonic()
                 continue
             copied = copy_functions(access, observation, report)
-            return changes + copied, look(fleet, inventory) if copied else observation
+            return changes + copied, observe_fleet(fleet, inventory) if copied else observation
         actions = memory.due(step.actions, time.monotonic())
         for action in actions:
             if action.text and action.text not in changes:
@@ -259,7 +259,7 @@ def _timed_out(
 ) -> ToolkitError:
     """Build the timeout error, with the pending waits and the last state."""
     awaited = dict.fromkeys(wait.text for wait in step.waits)
-    judged = verdict(observation, inventory)
+    judged = diagnose_servers(observation, inventory)
     parts = [f"stack {inventory.stack} did not reach its declared shape within {seconds:.0f} s; last state: {judged.line}"]
     parts += [f"  - still waiting for {text}" for text in awaited]
     parts += [f"  - {refusal}" for refusal in refusals]

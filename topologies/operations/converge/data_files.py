@@ -7,7 +7,7 @@ from typing import Any
 
 from topologies.docker.containers.node_containers import Containers, run_script
 from topologies.errors import ToolkitError, Undetermined
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Inventory, NodeEntry
@@ -102,7 +102,7 @@ def save_changes(fleet: Fleet, inventory: Inventory, observation: Observation, n
     for answer in fleet.each(save, due, seconds=WRITE_SECONDS).values():
         if isinstance(answer, ToolkitError):
             raise answer
-    return look(fleet, inventory)
+    return observe_fleet(fleet, inventory)
 
 
 def _has_left_its_log(observation: Observation, inventory: Inventory, name: str) -> bool:

@@ -5,7 +5,7 @@ The cluster does that to a primary that gives its last slot away, for example th
 
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.return_to_shards import return_spare_replicas
@@ -33,7 +33,7 @@ def refound_shards(access: Access, report: Report) -> None:
     """Make a spare replica the primary of each dissolved shard, without slots. Raises CheckFailed unless all nodes work."""
     inventory = access.inventory
     with Fleet(access) as fleet:
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
         for shard in dissolved_shards(observation, inventory):
             if problems := shape_problems(observation, inventory):
                 raise CheckFailed(
@@ -50,4 +50,4 @@ def refound_shards(access: Access, report: Report) -> None:
             fleet.links[name].ask("CLUSTER", "RESET", "HARD")  # a soft reset would keep the id of the shard that it leaves
             _, observation = reach_shape(fleet, access, report)
             return_spare_replicas(access, observation, report)
-            observation = look(fleet, inventory)
+            observation = observe_fleet(fleet, inventory)

@@ -6,7 +6,7 @@ from topologies.docker.containers.revival import OWNER_LABEL, revive
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed
 from topologies.health.observing.endpoint_routes import misrouted_endpoints
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
 from topologies.stack.endpoint_entry import EndpointEntry
 from topologies.stack.inventory import Access, Inventory
@@ -24,7 +24,7 @@ def await_endpoints(access: Access, report: Report) -> None:
         _revive(access.inventory, entry, report)
 
     def problems() -> str:
-        return "; ".join(misrouted_endpoints(access, observe(access)).values())
+        return "; ".join(misrouted_endpoints(access, observe_stack(access)).values())
 
     wait_until("the endpoint", problems, READY_SECONDS)
 

@@ -1,7 +1,7 @@
 """Returns the role of primary to a node of a plain replication: there, applications know the primary by its address alone."""
 
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.switchover import switchover
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.progress import Report
@@ -25,7 +25,7 @@ def can_take_back(observation: Observation, inventory: Inventory, name: str) -> 
 
 def hand_back(access: Access, name: str, report: Report) -> str | None:
     """Make `name` the primary again, if it can be without loss; returns the primary after that. Raises as a switchover does."""
-    observation = observe(access)
+    observation = observe_stack(access)
     if not can_take_back(observation, access.inventory, name):
         return sole_primary(observation)
     done = switchover(access, to=name)
@@ -38,4 +38,4 @@ def node_to_publish(access: Access, published: str | None, report: Report) -> st
     names = [node.name for node in access.inventory.data_nodes]
     if published in names:
         return hand_back(access, str(published), report) or str(published)
-    return sole_primary(observe(access)) or names[0]
+    return sole_primary(observe_stack(access)) or names[0]

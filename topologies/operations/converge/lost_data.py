@@ -6,7 +6,7 @@ from itertools import chain
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.lost_shards import loss_of, lost_shards
 from topologies.health.observing.backups import may_have_backups
-from topologies.health.observing.observation import ClusterView, Observation, look, observe
+from topologies.health.observing.observation import ClusterView, Observation, observe_fleet, observe_stack
 from topologies.health.observing.shards import LiveShard
 from topologies.health.observing.slots import cluster_slots
 from topologies.operations.converge.converge import reach_shape
@@ -48,7 +48,7 @@ def refuse_lost_data(access: Access, observation: Observation, inventory: Invent
 def settle_lost_data(access: Access, accept_loss: bool, report: Report) -> None:
     """Raise DataLost for blank shards, or let them start empty if the loss is accepted."""
     try:
-        refuse_lost_data(access, observe(access), access.inventory)
+        refuse_lost_data(access, observe_stack(access), access.inventory)
     except DataLost as error:
         start_empty(access, error, accept_loss, report)
 
@@ -73,7 +73,7 @@ def place_blank_nodes(access: Access, report: Report, former: Sequence[Slots] = 
             reach_shape(fleet, access, report)
             return
         except CheckFailed:
-            observation = look(fleet, inventory)
+            observation = observe_fleet(fleet, inventory)
             if inventory.topology != "cluster" or not (lost := lost_shards(observation, inventory)):
                 raise
         cluster = cluster_slots(observation, inventory)

@@ -12,7 +12,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.health.diagnosing.node_summary import node_health
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.actions import Addresses
 from topologies.operations.converge.converge import decide, reach_shape, refuse_strangers
 from topologies.operations.converge.data_files import may_hide_changes, save_changes
@@ -145,7 +145,7 @@ def _still_members(access: Access, leaving: Sequence[NodeEntry]) -> tuple[NodeEn
         return ()
     whole = access.model_copy(update={"inventory": with_extra_nodes(access.inventory, leaving)})
     with Fleet(whole) as fleet:
-        return still_members(look(fleet, whole.inventory), access.inventory, leaving)
+        return still_members(observe_fleet(fleet, whole.inventory), access.inventory, leaving)
 
 
 def _with_temporary(access: Access, name: str, surge: Surge, report: Report, gone: Addresses) -> Access:
@@ -153,7 +153,7 @@ def _with_temporary(access: Access, name: str, surge: Surge, report: Report, gon
     inventory = access.inventory
     if not inventory.node(name).is_sentinel:
         with Fleet(access) as fleet:
-            observation = look(fleet, inventory)
+            observation = observe_fleet(fleet, inventory)
         refuse_strangers(observation)
         if node_health(observation, inventory, name) == "ok":
             try:

@@ -7,7 +7,7 @@ shard then has too few, and two copies of a shard may share a Docker host.
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.preconditions import require_working_nodes
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.wait_until_settled import await_agreement
@@ -26,7 +26,7 @@ def return_to_shards(access: Access, report: Report = print) -> None:
     containers = Containers(inventory)
     with Fleet(access) as fleet:
         for _ in range(MOST_ROUNDS):
-            observation = look(fleet, inventory)
+            observation = observe_fleet(fleet, inventory)
             if not (steps := next_returns(observation, inventory)):
                 return
             require_working_nodes(observation, inventory)

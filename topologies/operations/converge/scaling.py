@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.health.observing.observation import MIN_REPLICAS, PLACEHOLDER, Observation, look
+from topologies.health.observing.observation import MIN_REPLICAS, PLACEHOLDER, Observation, observe_fleet
 from topologies.operations.converge.actions import Action, Addresses, act
 from topologies.operations.converge.containers import regain_control, restore_container_settings, revive_nodes
 from topologies.operations.converge.converge import (
@@ -98,7 +98,7 @@ def _change_topology(access: Access, change: Change, report: Report, check: Chec
         _await_staying(access, report)
     everyone = access.model_copy(update={"inventory": with_extra_nodes(target, change.leaving)})
     with Fleet(everyone) as fleet:
-        observation = look(fleet, everyone.inventory)
+        observation = observe_fleet(fleet, everyone.inventory)
         check(observation, everyone.inventory)  # a lost shard may be one that leaves, and its blank nodes are dropped below
         _stop_watching(fleet, change.sentinels, report)
     if change.accept_loss:
@@ -142,7 +142,7 @@ def _await_staying(access: Access, report: Report) -> None:
     silent_nodes = SilentNodes(inventory, report)
     with Fleet(access, inventory.data_nodes) as fleet:
         while True:
-            observation = look(fleet, inventory)
+            observation = observe_fleet(fleet, inventory)
             refuse_strangers(observation)
             silent = [node for node in observation.nodes if not node.reachable]
             if not silent:
@@ -176,7 +176,7 @@ def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, r
     """Switch over from leaving primaries, and move slots to the remaining shards."""
     rebalance = change.rebalance and target.topology == "cluster"
     for _ in range(ROUNDS):
-        observation = look(fleet, whole.inventory)
+        observation = observe_fleet(fleet, whole.inventory)
         found = departure(observation, target, change.leaving)
         reasons = (*found.obstacles, *(() if change.accept_loss else found.problems))
         if reasons:
@@ -260,12 +260,12 @@ def _progress(report: Report) -> Callable[[Progress], None]:
 
 def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[NodeEntry], report: Report) -> None:
     """Make the remaining nodes forget the leaving ones, once those own no slots."""
-    for state in look(fleet, whole.inventory).answering:
+    for state in observe_fleet(fleet, whole.inventory).answering:
         if state.is_primary and state.keys and any(node.name == state.name for node in leaving):
             await_trim(fleet.links[state.name])
     wait = Wait(f"{_names(leaving)} to leave", FORGET_SECONDS, POLL_SECONDS)
     while True:
-        observation = look(fleet, whole.inventory)
+        observation = observe_fleet(fleet, whole.inventory)
         _require_empty(observation, leaving)
         step = decide_departure(observation, target, leaving)
         if step.is_done:
@@ -335,7 +335,7 @@ def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
 
 def _repoint(fleet: Fleet, whole: Access, target: Inventory, addresses: Collection[str], report: Report) -> None:
     """Point the remaining replicas of leaving nodes at the primary."""
-    observation = look(fleet, whole.inventory)
+    observation = observe_fleet(fleet, whole.inventory)
     if observation.is_standby:
         return
     primary = next(node for node in target.data_nodes if observation.of(node.name).is_primary)

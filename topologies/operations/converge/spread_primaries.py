@@ -7,7 +7,7 @@ most of them would leave no majority for a failover.
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.preconditions import require_working_nodes
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.wait_until_settled import await_agreement
 from topologies.operations.primary_spread import uneven_primaries
 from topologies.operations.switchover import switchover
@@ -23,7 +23,7 @@ def spread_primaries(access: Access, report: Report = print) -> int:
     """
     inventory, count = access.inventory, 0
     while True:
-        observation = observe(access)
+        observation = observe_stack(access)
         require_working_nodes(observation, inventory)
         steps = uneven_primaries(observation, inventory)
         if not steps:

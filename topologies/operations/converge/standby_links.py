@@ -7,7 +7,7 @@ from pathlib import Path
 from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
 from topologies.health.diagnosing.site_causes import refusal_to_follow
-from topologies.health.observing.observation import PLACEHOLDER, Observation, look, observe
+from topologies.health.observing.observation import PLACEHOLDER, Observation, observe_fleet, observe_stack
 from topologies.operations.converge.replication import decide_replication
 from topologies.operations.converge.restart_order import is_copying
 from topologies.operations.converge.silent_nodes import SilentNodes
@@ -49,7 +49,7 @@ def require_source(stack: str, spec: Spec) -> None:
     if named := source.inventory.declared.standby_of:
         if named.stack != stack:
             raise InvalidInput(f"stack {source.name} is linked to {named.stack}; remove its standby_of, and run `up` on it")
-    elif (present := other_site(source.access, source.read(answering(observe(source.access))))) and present.name != stack:
+    elif (present := other_site(source.access, source.read(answering(observe_stack(source.access))))) and present.name != stack:
         raise InvalidInput(f"stack {source.name} has the standby {present.name} already, and can have only one")
 
 
@@ -66,7 +66,7 @@ def _two_primaries(site: Site, observation: Observation) -> TwoPrimaries | None:
     """The claims of both sites, if the other site has a primary. Raises ToolkitError."""
     records = site.read(answering(observation))
     other = other_site(site.access, records)
-    return compare_sites(site.name, records, other, observe(other.access)) if other else None
+    return compare_sites(site.name, records, other, observe_stack(other.access)) if other else None
 
 
 def _replacement(site: Site, observation: Observation) -> TwoPrimaries | None:
@@ -81,7 +81,7 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
     Raises CheckFailed for an outdated site that nothing has paused, because applications may have written to it.
     """
     site, inventory = Site(access), access.inventory
-    if not can_be_site(inventory.declared) or (observation := look(fleet, inventory)).is_standby:
+    if not can_be_site(inventory.declared) or (observation := observe_fleet(fleet, inventory)).is_standby:
         return
     if answering(observation) and is_blank(observation):
         return  # see `place_nodes`
@@ -92,14 +92,14 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
         log.info("whether another site has taken over is unknown: %s", error)
         return
     _await_all_nodes(fleet, inventory, report)
-    observation = look(fleet, inventory)
+    observation = observe_fleet(fleet, inventory)
     if is_blank(observation) or (both := _replacement(site, observation)) is None:  # a late node may have a later record
         return
     if not both.other_claim.was_forced and _keys(observation):
         raise CheckFailed(both.message)
     report(f"{both.other} was promoted while {site.name} was away, so {site.name} keeps its data aside and follows it")
     other = other_site(access, site.read(answering(observation)))
-    give_way(site, answering(observation), has_other_data=other is not None and _keys(observe(other.access)) > 0)
+    give_way(site, answering(observation), has_other_data=other is not None and _keys(observe_stack(other.access)) > 0)
     demote(fleet, access, observation)
 
 
@@ -113,7 +113,7 @@ def _await_all_nodes(fleet: Fleet, inventory: Inventory, report: Report) -> None
     restarted: list[str] = []
 
     def absent() -> str:
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
         if failed := silent_nodes.check(observation, ignored=restarted):
             others = (node for node in inventory.data_nodes if node.name not in restarted)
             if (waiting := next(filter(containers.waits_for_a_person, others), None)) is None:
@@ -153,7 +153,7 @@ def place_nodes(fleet: Fleet, access: Access, observation: Observation, report: 
 def _place_blank_source(site: Site, fleet: Fleet, observation: Observation, report: Report) -> None:
     """Follow a standby that was promoted. Otherwise get a primary, unless the standby may have the only copy of the data."""
     if other := other_site(site.access, {}):
-        there = observe(other.access)
+        there = observe_stack(other.access)
         if any(node.is_primary for node in there.nodes):
             report(f"{site.name} has no data and {other.name} takes the writes, so {site.name} follows it")
             _link(site, fleet, observation, report)
@@ -215,7 +215,7 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
         return
     site.write_link(names, source)
     if other:
-        there = answering(observe(other.access))
+        there = answering(observe_stack(other.access))
         other.write_link(there, Source.of(site.access))
         other.forget(there, "forced", "fence")
     demote(fleet, site.access, observation)
@@ -232,7 +232,7 @@ def await_links(
     what = f"stack {site.name} to follow {source}"
     quiet, whole = Wait(what, LINK_SECONDS, POLL_SECONDS), Wait(what, COPY_SECONDS)
     while True:
-        observation = look(fleet, site.inventory)
+        observation = observe_fleet(fleet, site.inventory)
         if not (waiting := [name for name in names if not observation.of(name).follows_other_site]):
             report(f"stack {site.name} is the standby of {source}")
             return
@@ -273,7 +273,7 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
         site.write_link(names, Source.of(other.access))
         promoted_at = claim_of(records, other.name).promoted_at
         site.record_promotion([name for name in names if records[name].promoted_at < promoted_at], promoted_at)  # new nodes
-        there = observe(other.access)
+        there = observe_stack(other.access)
         if both := compare_sites(site.name, records, other, there):
             report(f"warning: {both.message}")
             return
@@ -290,7 +290,7 @@ def await_standby_after_restore(access: Access, report: Report) -> None:
     if not can_be_site(access.inventory.declared):
         return
     try:
-        other = other_site(access, Site(access).read(answering(observe(access))))
+        other = other_site(access, Site(access).read(answering(observe_stack(access))))
         if other is None:
             return
         report(f"waiting for the standby {other.name}, which keeps its data aside before it follows")
@@ -305,7 +305,7 @@ def has_outdated_link(access: Access) -> bool:
     """Whether a standby lacks the other site's current addresses, CA or password, or both sites have a primary."""
     if not can_be_site(access.inventory.declared):
         return False
-    observation = observe(access)
+    observation = observe_stack(access)
     try:
         if not observation.is_standby:
             return _two_primaries(Site(access), observation) is not None

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from topologies.docker.containers.node_containers import Containers
 from topologies.health.diagnosing.problems import shape_problems
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.looping_replicas import LoopingReplicas
 from topologies.operations.converge.restart_order import is_copying
 from topologies.operations.converge.silent_nodes import SilentNodes
@@ -34,7 +34,7 @@ def await_settled(
     looping = LoopingReplicas(fleet, inventory, report)
     quiet, whole = Wait("the nodes to settle", PATIENCE_SECONDS), Wait("the nodes to copy their data", COPY_SECONDS)
     while True:
-        observation = look(fleet, inventory)
+        observation = observe_fleet(fleet, inventory)
         problem = problem_of(observation)
         if is_copying(observation):
             quiet.restart()

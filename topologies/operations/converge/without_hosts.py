@@ -5,7 +5,7 @@ from collections.abc import Collection
 
 from topologies.errors import CheckFailed
 from topologies.health.diagnosing.problems import find_problems
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.operations.converge.converge import ConvergeResult, reach_shape
 from topologies.operations.converge.logins import restore_logins_and_addresses
 from topologies.operations.converge.parameters import apply_parameters, databases_problem, describe_changes, memory_problem
@@ -35,7 +35,7 @@ def converge_without(access: Access, absent: Collection[str], report: Report = p
             changes.append(line)
             report(line)
     with Fleet(access) as fleet:
-        observation = look(fleet, whole)
+        observation = observe_fleet(fleet, whole)
     for problem in find_problems(observation, whole):
         report(f"for now: {problem.text}")
     return ConvergeResult(tuple(changes), time.monotonic() - started, observation)

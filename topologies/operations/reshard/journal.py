@@ -20,7 +20,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from topologies.errors import Busy, InvalidInput, ToolkitError, Unreachable
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.reshard.lease import KEY, is_valid
 from topologies.operations.reshard.slot_plan import Move
 from topologies.remedies import Remedy
@@ -326,7 +326,7 @@ def no_moves(access: Access) -> Iterator[None]:
     nodes = access.inventory.data_nodes
     with Fleet(access, nodes) as fleet:
         journal = Journal(fleet, access.inventory)
-        journal.start_at(look(fleet, access.inventory))
+        journal.start_at(observe_fleet(fleet, access.inventory))
         state: JournalState | None = None
         try:
             state = journal.lock()
@@ -346,7 +346,7 @@ def discard_restored(access: Access) -> None:
     """Delete the journal that came with restored data: it names moves of the past, and perhaps nodes of another stack."""
     with Fleet(access, access.inventory.data_nodes) as fleet:
         journal = Journal(fleet, access.inventory)
-        journal.start_at(look(fleet, access.inventory))
+        journal.start_at(observe_fleet(fleet, access.inventory))
         journal.delete()
 
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from topologies.errors import Busy, CheckFailed, ToolkitError, Unreachable
 from topologies.health.diagnosing.problem_types import shorten
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.parameters import REQUEST_LIMITS
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.operations.reshard import atomic_migration, large_keys
@@ -131,7 +131,7 @@ class _Run:
         Raises Busy when it is closed for a restore.
         """
         inventory = self._access.inventory
-        found = cluster_slots(look(self.fleet, inventory), inventory)
+        found = cluster_slots(observe_fleet(self.fleet, inventory), inventory)
         found.observation.require_open("moving slots")
         self._followed_before |= found.followed_now()
         return replace(found, followed_before=dict(self._followed_before))

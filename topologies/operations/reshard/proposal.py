@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from topologies.errors import CheckFailed, InvalidInput
 from topologies.health.diagnosing.problem_types import shorten
-from topologies.health.observing.observation import look
+from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.shards import live_shards
 from topologies.health.observing.slots import ClusterSlots, cluster_slots, require_all_slots
 from topologies.operations.reshard import large_keys
@@ -124,7 +124,7 @@ def propose(
     """
     inventory, limits = access.inventory, limits or Limits()
     with Fleet(access, inventory.data_nodes) as fleet:
-        cluster = cluster_slots(look(fleet, inventory), inventory)
+        cluster = cluster_slots(observe_fleet(fleet, inventory), inventory)
         cluster.observation.require_open("moving slots")
         require_all_slots(cluster)
         _refuse_unfinished(Journal(fleet, inventory), cluster)

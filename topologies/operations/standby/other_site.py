@@ -6,7 +6,7 @@ from dataclasses import replace
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.diagnosing.replication_problems import standby_link_problems
 from topologies.health.observing.facts import Facts, OtherSite
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.standby.record import Record
 from topologies.operations.standby.site import Site, answering, foreign_source, other_site
 from topologies.operations.standby.source import Source
@@ -32,7 +32,7 @@ def add_other_site(facts: Facts, access: Access) -> Facts:
 
 
 def _read(other: Site, here: Observation, records: Mapping[str, Record]) -> OtherSite:
-    there, latest = observe(other.access), None
+    there, latest = observe_stack(other.access), None
     if all(map(_has_primary, (here, there))) or all(map(_is_whole_standby, (here, there))):
         theirs = other.read(answering(there))
         latest = TwoPrimaries(here.stack, other.name, claim_of(records, other.name), claim_of(theirs, here.stack)).latest

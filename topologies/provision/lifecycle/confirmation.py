@@ -4,7 +4,7 @@ import sys
 from collections.abc import Sequence
 
 from topologies.errors import ExitCode, ToolkitError, UsageError
-from topologies.health.observing.observation import observe
+from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.remedies import Remedy
 from topologies.stack.intended_stack import doubt_about
@@ -64,7 +64,7 @@ def _keys(stack: Stack) -> str:
         access = stack.access()
     except ToolkitError:  # a state that cannot be read must not keep its data from being deleted
         return "all keys on its volumes, which can be counted only while it is up"
-    observation = observe(access)
+    observation = observe_stack(access)
     shards = [[observation.of(name) for name in shard.nodes] for shard in live_shards(observation, access.inventory).values()]
     keys = plural(sum(max((node.keys for node in nodes), default=0) for nodes in shards), "key")
     is_complete = all(any(node.reachable and not node.loading for node in nodes) for nodes in shards)

@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 
-from topologies.checks.examination import examine_now
+from topologies.checks.examination import examine_stack
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.remedies import Advice
@@ -19,7 +19,7 @@ def with_cause(accesses: Callable[[], Iterable[Access]]) -> Iterator[None]:
         yield
     except (CheckFailed, Unreachable) as error:
         try:
-            causes = [cause for access in accesses() for cause in diagnose(examine_now(access)).causes[:1] if cause.stops_up]
+            causes = [cause for access in accesses() for cause in diagnose(examine_stack(access)).causes[:1] if cause.stops_up]
         except ToolkitError as unknown:  # as after a first `up`, which has left no outputs
             log.info("the cause of the failure is unknown: %s", unknown)
             causes = []

@@ -9,7 +9,7 @@ from topologies.docker.engine.docker_client import clients_or_errors, docker_cli
 from topologies.docker.state.state_guard import require_current_state
 from topologies.docker.swarm.membership import remove_host
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable, UsageError
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.operations.converge.leaving_nodes import takes_no_part
 from topologies.operations.converge.restart_order import accepts_loss
@@ -165,7 +165,7 @@ def _require_enough_others(stack: Stack, spec: Spec, host: str) -> None:
 def _require_lost(stack: Stack, spec: Spec, host: str, accept_loss: bool) -> None:
     """Raises CheckFailed while the engine or a node of a host answers, and when data would be lost with the host."""
     access = stack.access()
-    observation = observe(access)
+    observation = observe_stack(access)
     alive = [node.name for node in observation.answering if access.inventory.node(node.name).docker_host == host]
     if alive or _answers(spec.hosts[host]):
         what = f"{', '.join(alive)} on it answers" if alive else "its Docker engine answers"

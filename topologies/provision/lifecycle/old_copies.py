@@ -15,7 +15,7 @@ from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.docker.engine.engine_state import managed_swarm
 from topologies.docker.volumes.volume_files import read_from
 from topologies.errors import CheckFailed, Unreachable
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.converge.leaving_nodes import takes_no_part
 from topologies.provision.lifecycle.recovery import volumes_of
 from topologies.remedies import Advice, Part, Remedy, advised
@@ -138,7 +138,7 @@ def delete_old_copies(
                 f"host {old.host} has data of {old.node.name} from an earlier time, which stays; if nobody needs it, delete it "
                 f"there: docker volume rm {old.volume}"
             )
-    if problems := list(needed_copies(observe(stack.access()), found) if found else ()):
+    if problems := list(needed_copies(observe_stack(stack.access()), found) if found else ()):
         raise CheckFailed("; ".join(problems))
     for old in found:
         try:

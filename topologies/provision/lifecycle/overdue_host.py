@@ -10,7 +10,7 @@ from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.docker.swarm.membership import seconds_down
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, Unreachable
 from topologies.health.diagnosing.hosts import silent_host_names
-from topologies.health.observing.observation import Observation, observe
+from topologies.health.observing.observation import Observation, observe_stack
 from topologies.health.observing.shards import live_shards
 from topologies.provision.lifecycle.host_changes import forget, without_copy
 from topologies.remedies import Remedy, advised
@@ -37,7 +37,7 @@ def forget_if_due(stack: Stack, report: Report = print) -> int:
     if not away:
         report("nothing is due")
         return ExitCode.OK
-    observation, status = observe(access), Remedy.STATUS(stack)
+    observation, status = observe_stack(access), Remedy.STATUS(stack)
     if len(missing := {*away, *silent_host_names(observation, inventory)}) > 1:
         raise Unreachable(
             f"hosts {' and '.join(sorted(missing))} do not answer, so this machine may be the one that is cut off. "

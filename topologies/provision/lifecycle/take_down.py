@@ -16,7 +16,7 @@ from topologies.docker.engine.engine_affinity import follow_stacks, forget_engin
 from topologies.docker.network.remove_network import NetworkInUse, remove_network
 from topologies.docker.state.state_guard import StateGuard, require_current_state
 from topologies.errors import CheckFailed, ExitCode, ToolkitError, Unreachable, UsageError
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.shards import live_shards
 from topologies.migration.release import give_up, require_complete_source
 from topologies.operations.converge.data_files import may_hide_changes, save_changes
@@ -278,7 +278,7 @@ def _require_files(stack: Stack, give_up: Advice) -> None:
             give_up,
         )
     with Fleet(access) as fleet:
-        observation = look(fleet, access.inventory)
+        observation = observe_fleet(fleet, access.inventory)
         primaries = [node.name for node in observation.nodes if node.is_primary]
         observation = save_changes(fleet, access.inventory, observation, primaries)
     if newer := newer_replicas(observation, access.inventory):

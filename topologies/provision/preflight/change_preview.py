@@ -13,7 +13,7 @@ from topologies.docker.volumes.volume_files import any_image, read_file
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.diagnosing.lost_shards import lost_shards
 from topologies.health.gather import with_volumes
-from topologies.health.observing.observation import Observation, look
+from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.leaving_nodes import (
     departure,
     quorum_problems,
@@ -62,7 +62,7 @@ def preview_change(client: docker.DockerClient, state: EngineState, plan: Plan, 
         problem = f"the configuration volume {plan.config_volume} holds no password, so the servers cannot be asked"
         return ChangePreview(tuple(_nodes_changed(change)), () if change.only_grows(plan) else (problem,))
     with Fleet(access) as fleet:
-        observation = look(fleet, present)
+        observation = observe_fleet(fleet, present)
         if refusal := index_problem(fleet, plan, change):
             return ChangePreview(problems=(refusal,))
     if has_consent(plan.stack) and _has_lost_shards(client, state, plan, change):
@@ -102,7 +102,7 @@ def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan
     if access is None:
         return False
     with Fleet(access) as fleet:
-        observation = look(fleet, nodes)
+        observation = observe_fleet(fleet, nodes)
     silent = [node.name for node in observation.nodes if not node.reachable]
     return bool(lost_shards(observation, nodes, silent) and lost_shards(with_volumes(observation, nodes, silent), nodes))
 
@@ -139,7 +139,7 @@ def _look_at_data_nodes(client: docker.DockerClient, state: EngineState, plan: P
     if access is None:
         return present, None
     with Fleet(access) as fleet:
-        return present, look(fleet, present)
+        return present, observe_fleet(fleet, present)
 
 
 def preview_nodes(plan: Plan, change: ShapeChange, observation: Observation) -> ChangePreview:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.unit.observations import inventory_of, observed, primary
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.observing.drift import certificate_drift
 from topologies.security.certificate_lifetimes import alarm_time, renewal_time
@@ -35,7 +35,7 @@ def test_status_tells_until_when_clients_accept_the_certificates(
     days_of_life: float, days_left: float, state: StackState, says: str
 ) -> None:
     shown = ServedCertificate("ab", (days_left - days_of_life) * DAY, days_left * DAY)
-    found = verdict(observed(STACK, {"node-1": replace(primary("node-1"), certificate=shown)}), STACK)
+    found = diagnose_servers(observed(STACK, {"node-1": replace(primary("node-1"), certificate=shown)}), STACK)
     assert found.state is state
     assert says in " ".join((found.line, *found.warnings))
     assert bool(found.warnings) == ("will expire" in says)

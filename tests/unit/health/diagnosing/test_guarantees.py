@@ -5,7 +5,7 @@ import pytest
 from tests.unit.cluster_views import formed as simulated
 from tests.unit.cluster_views import refresh
 from tests.unit.observations import blank_member, formed, grouped, identifier, inventory_of, observed, with_line
-from topologies.health.diagnosing.diagnosis import diagnose, verdict
+from topologies.health.diagnosing.diagnosis import diagnose, diagnose_servers
 from topologies.health.diagnosing.guarantees import failover_problems, host_loss_problems, lacks_voters
 from topologies.health.observing.facts import Facts
 from topologies.remedies import Remedy
@@ -25,7 +25,7 @@ def test_a_shard_without_slots_leaves_too_few_primaries_to_vote():
     refresh(cluster)
     (problem,) = failover_problems(cluster.observe(), cluster.inventory)
     assert (problem.kind, problem.nodes) == ("too_few_voters", ("node-1-1", "node-2-1"))
-    assert verdict(cluster.observe(), cluster.inventory).advice == (Remedy.RESHARD("shop"),)
+    assert diagnose_servers(cluster.observe(), cluster.inventory).advice == (Remedy.RESHARD("shop"),)
 
 
 def test_a_replica_that_was_given_slots_has_to_give_them_away():
@@ -62,14 +62,14 @@ def test_a_blank_node_must_join_before_slots_can_move():
     states = grouped(inventory, own_primaries(inventory) | {"node-3-1": "node-1-1", "node-3-2": "node-1-1"})
     assert [problem.kind for problem in failover_problems(observed(inventory, states), inventory)] == ["too_few_voters"]
     states["node-1-2"] = blank_member(inventory, "node-1-2", "f" * 40)
-    assert verdict(observed(inventory, states), inventory).advice == (Remedy.UP("shop"),)
+    assert diagnose_servers(observed(inventory, states), inventory).advice == (Remedy.UP("shop"),)
 
 
 def test_other_problems_are_repaired_before_replicas_are_moved():
     inventory = inventory_of("cluster", replicas=2, replication={"min_replicas_to_write": 1})
     states = grouped(inventory, own_primaries(inventory) | {"node-1-3": "node-2-1"})
     states["node-3-2"] = with_line(states["node-3-2"], identifier("node-1-1"), connected=False)
-    found = verdict(observed(inventory, states), inventory)
+    found = diagnose_servers(observed(inventory, states), inventory)
     assert (found.advice, found.problems[-1].kind) == ((Remedy.UP("shop"),), "too_few_replicas")
 
 

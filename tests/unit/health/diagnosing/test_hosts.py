@@ -1,7 +1,7 @@
 """A host that is down, and one that would take the majority with it."""
 
 from tests.unit.observations import formed, grouped, inventory_of, observed, primary, replica
-from topologies.health.diagnosing.diagnosis import verdict
+from topologies.health.diagnosing.diagnosis import diagnose_servers
 from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts, silent_hosts
 from topologies.health.diagnosing.problems import find_problems
 from topologies.remedies import Remedy
@@ -53,5 +53,5 @@ def test_a_replica_that_was_moved_to_the_host_of_its_primary_is_a_warning() -> N
 
 def test_a_shard_whose_replica_was_moved_away_gets_it_back_by_a_command() -> None:
     primary_of = {node.name: f"node-{node.shard}-1" for node in CLUSTER.data_nodes} | {"node-1-2": "node-3-1"}
-    found = verdict(observed(CLUSTER, grouped(CLUSTER, primary_of)), CLUSTER)
+    found = diagnose_servers(observed(CLUSTER, grouped(CLUSTER, primary_of)), CLUSTER)
     assert (found.reasons[0].split(":")[0], found.advice) == ("no replica follows node-1-1", (Remedy.SPREAD("shop"),))

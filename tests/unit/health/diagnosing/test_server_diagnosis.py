@@ -22,7 +22,7 @@ from tests.unit.observations import (
     watched,
     with_line,
 )
-from topologies.health.diagnosing.diagnosis import Diagnosis, verdict
+from topologies.health.diagnosing.diagnosis import Diagnosis, diagnose_servers
 from topologies.health.diagnosing.node_summary import node_health
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.observing.observation import NodeState, lag_bytes
@@ -35,7 +35,7 @@ CLUSTER = inventory_of("cluster")
 
 
 def judge(inventory: Inventory, states: dict[str, NodeState]) -> Diagnosis:
-    return verdict(observed(inventory, states), inventory)
+    return diagnose_servers(observed(inventory, states), inventory)
 
 
 @pytest.mark.parametrize(

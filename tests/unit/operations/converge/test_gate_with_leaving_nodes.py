@@ -76,7 +76,7 @@ def gate(monkeypatch: pytest.MonkeyPatch) -> Gate:
             return observed(inventory, states)
 
         for module in (replacement_gate, wait_until_settled):
-            monkeypatch.setattr(module, "look", look)
+            monkeypatch.setattr(module, "observe_fleet", look)
         for module in (replacement_gate, temporary_replicas):
             monkeypatch.setattr(module, "Fleet", Links)
             monkeypatch.setattr(module, "Containers", Engine)

@@ -204,7 +204,7 @@ def test_changes_that_only_memory_has_are_saved_before_a_node_stops(monkeypatch:
         files = replace(PERSISTENCE, **{"aof_enabled": False, "changes_since_save": 5, "last_save_ok": True, **changed})
         return observed(inventory, {"node-1": NodeState("node-1", info=server(keys=9, persistence=files))})
 
-    monkeypatch.setattr(data_files, "look", lambda *_: seen(last_save_ok=False))
+    monkeypatch.setattr(data_files, "observe_fleet", lambda *_: seen(last_save_ok=False))
     for nothing_to_save in (seen(changes_since_save=0), seen(aof_enabled=True)):
         assert save_changes(fleet.as_fleet, inventory, nothing_to_save, ["node-1"]) is nothing_to_save
     assert fleet.links["node-1"].sent == []
@@ -218,7 +218,7 @@ def test_a_server_whose_log_was_switched_off_by_hand_does_not_start_from_that_lo
     fleet = FakeFleet(inventory, {})
     fleet.links["node-1"].info = IDLE
     seen = observed(inventory, {"node-1": NodeState("node-1", info=server(persistence=replace(PERSISTENCE, aof_enabled=False)))})
-    monkeypatch.setattr(data_files, "look", lambda *_: seen)
+    monkeypatch.setattr(data_files, "observe_fleet", lambda *_: seen)
     save_changes(fleet.as_fleet, inventory, seen, ["node-1"])
     assert fleet.links["node-1"].sent == [("BGSAVE",), ("CONFIG", "REWRITE")]
 

@@ -18,7 +18,7 @@ def test_sentinels_do_not_stop_watching_while_a_node_that_stays_is_down(monkeypa
     """The change would come to nothing without it, and its failover may still be needed."""
     states = replicated(REPLICATION) | {"node-2": silent("node-2")}
     told: list[Any] = []
-    monkeypatch.setattr(scaling, "look", lambda *_: observed(REPLICATION, states))
+    monkeypatch.setattr(scaling, "observe_fleet", lambda *_: observed(REPLICATION, states))
     monkeypatch.setattr(scaling, "default_seconds", lambda _: -1.0)
     monkeypatch.setattr(scaling, "_stop_watching", lambda *arguments: told.append(arguments))
     change = Change(leaving=SENTINEL.sentinels)
@@ -29,7 +29,7 @@ def test_sentinels_do_not_stop_watching_while_a_node_that_stays_is_down(monkeypa
 
 def test_the_wait_for_a_node_that_stays_ends_when_it_cannot_start(monkeypatch: pytest.MonkeyPatch) -> None:
     states = replicated(REPLICATION) | {"node-2": silent("node-2")}
-    monkeypatch.setattr(scaling, "look", lambda *_: observed(REPLICATION, states))
+    monkeypatch.setattr(scaling, "observe_fleet", lambda *_: observed(REPLICATION, states))
     monkeypatch.setattr(scaling.SilentNodes, "check", lambda *_: "node-2 does not start: it waits for a decision")
     with pytest.raises(CheckFailed, match="node-2 does not start: it waits for a decision"):
         scaling.reshape(Access(inventory=REPLICATION, credentials=PASSWORDS), Change(leaving=SENTINEL.sentinels))
@@ -47,7 +47,7 @@ def test_a_primary_that_leaves_and_does_not_answer_still_counts(accepts_loss: bo
         seen.append([node.name for node in access.inventory.nodes])
         raise Unreachable("enough")
 
-    monkeypatch.setattr(scaling, "look", lambda *_: observed(REPLICATION, states))
+    monkeypatch.setattr(scaling, "observe_fleet", lambda *_: observed(REPLICATION, states))
     monkeypatch.setattr(scaling, "restore_logins_and_addresses", lambda *_: None)
     monkeypatch.setattr(scaling, "reach_shape", reach)
     monkeypatch.setattr(scaling, "_hand_over", lambda *_: (_ for _ in ()).throw(Unreachable("enough")))
@@ -58,6 +58,6 @@ def test_a_primary_that_leaves_and_does_not_answer_still_counts(accepts_loss: bo
 
 def test_they_are_waited_for_only_as_long_as_a_node_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
     looks = [replicated(REPLICATION) | {"node-2": silent("node-2")}, replicated(REPLICATION)]
-    monkeypatch.setattr(scaling, "look", lambda *_: observed(REPLICATION, looks.pop(0)))
+    monkeypatch.setattr(scaling, "observe_fleet", lambda *_: observed(REPLICATION, looks.pop(0)))
     scaling._await_staying(Access(inventory=REPLICATION, credentials=PASSWORDS), print)
     assert looks == []

@@ -82,7 +82,7 @@ def test_a_restore_does_not_begin_while_slots_move_and_leaves_no_lock(monkeypatc
     link = SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all)
     fleet = SimpleNamespace(links={node.name: link for node in cluster.data_nodes})
     monkeypatch.setattr(module, "Fleet", lambda *_: nullcontext(fleet))
-    monkeypatch.setattr(module, "look", lambda *_: SimpleNamespace(nodes=()))
+    monkeypatch.setattr(module, "observe_fleet", lambda *_: SimpleNamespace(nodes=()))
     access: Any = SimpleNamespace(inventory=cluster)
 
     answers[:] = [["busy", "somebody", 9000, "elsewhere"]]
@@ -163,7 +163,7 @@ def test_a_journal_that_came_with_restored_data_is_deleted_on_the_present_primar
 
     inventory = inventory_of("sentinel")
     states = replicated(inventory, "node-2")
-    monkeypatch.setattr(module, "look", lambda *_: observed(inventory, states))
+    monkeypatch.setattr(module, "observe_fleet", lambda *_: observed(inventory, states))
     monkeypatch.setattr(module, "Fleet", Links)
     discard_restored(cast(Any, SimpleNamespace(inventory=inventory)))
     assert asked == [("node-2", ("DEL", KEY))]

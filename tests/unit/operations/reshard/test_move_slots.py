@@ -53,7 +53,7 @@ def test_no_slot_moves_while_the_stack_is_closed_for_a_restore(monkeypatch: pyte
     cluster = seen(formed())
     first, *others = cluster.observation.nodes
     closed = replace(cluster.observation, nodes=(replace(first, closed_for="20260101"), *others))
-    monkeypatch.setattr(module, "look", lambda *_: closed)
+    monkeypatch.setattr(module, "observe_fleet", lambda *_: closed)
     with pytest.raises(Busy, match="moving slots has to wait"):
         run_with(Journal()).observe()
 

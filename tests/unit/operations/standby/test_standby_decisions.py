@@ -6,7 +6,7 @@ import pytest
 
 from tests.unit.observations import blank, inventory_of, observed, primary, replica, sentinel, server, watched
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.health.diagnosing.diagnosis import diagnose, verdict
+from topologies.health.diagnosing.diagnosis import diagnose, diagnose_servers
 from topologies.health.diagnosing.preconditions import require_promotable
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.facts import Facts, OtherSite
@@ -118,7 +118,7 @@ def test_the_spec_does_not_undo_a_promotion():
 )
 def test_the_link_decides_the_verdict_but_not_the_shape(changes, line):
     observation = site(follower("node-2", **changes))
-    assert (verdict(observation, INVENTORY).line, shape_problems(observation, INVENTORY)) == (line, ())
+    assert (diagnose_servers(observation, INVENTORY).line, shape_problems(observation, INVENTORY)) == (line, ())
 
 
 SYNCED = Record(history="one", position=100, synced_at=50)
