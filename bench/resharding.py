@@ -21,9 +21,10 @@ from topologies.health.observing.slots import ClusterSlots, cluster_slots
 from topologies.operations.reshard.move_slots import Watch, carry_out
 from topologies.operations.reshard.proposal import propose
 from topologies.operations.reshard.throttle import Limits
-from topologies.servers.key_connection import KeyLink, worked
+from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text
+from topologies.servers.server_connection import worked
 from topologies.servers.slot_keys import count_keys
 from topologies.stack.inventory import Access
 from topologies.throwaway.stack import throwaway_stack

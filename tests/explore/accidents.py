@@ -193,7 +193,7 @@ class Accidents:
 
         def run() -> None:
             with Fleet(site.known, nodes, timeouts=Timeouts(1, 300)) as fleet, contextlib.suppress(ToolkitError):  # it may die
-                fleet.links[node.name].ask_all([("MULTI",), *scripts, ("EXEC",)])
+                fleet.links[node.name].try_all([("MULTI",), *scripts, ("EXEC",)])
             site.busy.discard(node.container)
 
         site.busy.add(node.container)

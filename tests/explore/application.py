@@ -18,8 +18,9 @@ from tests.live.ledger import Ledger, missing_in, plain_client
 from topologies.errors import ToolkitError
 from topologies.health.observing.observation import NodeState
 from topologies.servers.connect import open_client
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import pairs
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import NodeEntry
 
 VALUE = "x"
@@ -142,7 +143,7 @@ class Application:
         def send(link: Link) -> set[str]:
             share = shares[link.node.name]
             return {
-                command[1] for command, reply in zip(share, link.ask_all(share), strict=True) if not isinstance(reply, Refused)
+                command[1] for command, reply in zip(share, link.try_all(share), strict=True) if not isinstance(reply, Refused)
             }
 
         with Fleet(site.known, user="app") as fleet:

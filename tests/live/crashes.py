@@ -16,7 +16,8 @@ from topologies.drills.faults.process_crash import CrashProcess
 from topologies.drills.steady_state import current_slots
 from topologies.errors import ToolkitError
 from topologies.health.observing.observation import observe_stack
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet
+from topologies.servers.server_connection import Refused
 from topologies.spec.failure_policy import EVERYSEC, REPLICATION_IN_FLIGHT
 
 PAUSE_SECONDS = 0.01
@@ -59,7 +60,7 @@ class Crashes(Outages):
             while not self._stop.wait(PAUSE_SECONDS):
                 batch = [Write(time.monotonic(), node.name, f"{node.name}:{next(numbers)}") for _ in range(BATCH)]
                 with contextlib.suppress(ToolkitError):  # not acknowledged
-                    replies = fleet.links[node.name].ask_all([("RPUSH", self.keys[node.shard], write.value) for write in batch])
+                    replies = fleet.links[node.name].try_all([("RPUSH", self.keys[node.shard], write.value) for write in batch])
                     accepted = [write for write, reply in zip(batch, replies, strict=True) if not isinstance(reply, Refused)]
                     self.writes[node.shard].extend(accepted)
 

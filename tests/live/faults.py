@@ -16,8 +16,9 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.silent_nodes import given_up
 from topologies.plan.config_files import DATA
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import role
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, NodeEntry
 
 SERVERS = ("redis-server", "valkey-server")

@@ -13,7 +13,8 @@ from topologies.docker.containers.node_containers import Containers
 from topologies.docker.containers.unpack import unpack_files
 from topologies.docker.volumes.kept_files import list_kept_files
 from topologies.health.observing.observation import observe_stack
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet
+from topologies.servers.server_connection import Refused
 from topologies.util.waiting import retry
 
 SETTLE_SECONDS = 90
@@ -79,7 +80,7 @@ class Outages:
 
         def offer(link):
             keys = [f"<{prefix}:{link.node.name}:{number}>" for number in range(count)]
-            replies = link.ask_all([("SET", key, "x") for key in keys])
+            replies = link.try_all([("SET", key, "x") for key in keys])
             return {key for key, reply in zip(keys, replies, strict=True) if not isinstance(reply, Refused)}
 
         with Fleet(self.access) as fleet:

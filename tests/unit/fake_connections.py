@@ -5,8 +5,9 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 
 from topologies.errors import ToolkitError
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import Reply
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Inventory, NodeEntry
 
 
@@ -44,8 +45,10 @@ class FakeLink:
     def close(self) -> None:
         return
 
-    def ask_all(self, commands: Iterable[Iterable[str | int]]) -> list[Reply | Refused]:
+    def try_all(self, commands: Iterable[Iterable[str | int]]) -> list[Reply | Refused]:
         return [self.ask(*command) for command in commands]
+
+    ask_all = try_all
 
     @property
     def sent(self) -> list[tuple[str, ...]]:

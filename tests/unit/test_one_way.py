@@ -19,7 +19,17 @@ RULES = {
         },
     ),
     "unpack archives with docker/containers/unpack.py": (r"\.extract(all)?\(|unpack_archive\(", set()),
-    "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"progress.py"}),
+    "use Report from progress.py": (r"(?m)^\w+ = Callable\[\[str\], None\]", {"util/progress.py"}),
+    "read replies through a ServerConnection": (
+        r"\.read_response\(",
+        {
+            "servers/server_connection.py",
+            "servers/probe_login.py",  # a refused login is its answer
+            "monitoring/kept_connection.py",  # it keeps an old connection until a new one works
+            "drills/load/slow_consumer.py",  # these two play applications
+            "drills/load/connections.py",
+        },
+    ),
 }
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import hiredis
 
 from topologies.errors import Unreachable
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 RECEIVE_BYTES = 1 << 18
 FEED_BYTES = 1 << 14

@@ -12,7 +12,7 @@ import io
 import secrets
 import shlex
 import tarfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
@@ -47,9 +47,9 @@ from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.network.remote_engine import is_engine_remote, tunnel
 from topologies.errors import Unreachable
 from topologies.remedies import Remedy
-from topologies.servers.connect import is_redis_at, open_client, take_connection
-from topologies.servers.node_connections import Refused
+from topologies.servers.connect import is_redis_at, new_connection, open_client
 from topologies.servers.replies import uncovered
+from topologies.servers.server_connection import BinaryConnection
 from topologies.servers.timeouts import Timeouts
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.modules.known import load_arguments
@@ -70,6 +70,7 @@ PORT = 6379
 NO_PRIMARY = ("127.0.0.1", "0")
 """Nothing can listen on port 0, so this primary is never found."""
 START_SECONDS = 30.0
+CONNECT_SECONDS = 2.0
 COMMAND_SECONDS = 60.0
 DUMP_SECONDS = 600.0
 """The time of DUMP grows faster than the key's size: 40 s for a key of 300 MB on a busy machine."""
@@ -102,69 +103,27 @@ class ScratchServer:
 
     def client(self, seconds: float = COMMAND_SECONDS) -> redis.Redis:
         """A client without retries whose replies are bytes."""
-        return open_client((self.host, self.port), None, self._password, Timeouts(2.0, seconds), protocol=2)
+        return open_client((self.host, self.port), None, self._password, Timeouts(CONNECT_SECONDS, seconds), protocol=2)
 
     def connect(self, seconds: float = COMMAND_SECONDS) -> "ScratchConnection":
         """A connection of its own; close it."""
-        return ScratchConnection(self.client(seconds), self.name, self.notes_database)
+        return ScratchConnection(self, self._password, seconds)
 
     def ask_once(self, question: "Callable[[ScratchConnection], T]") -> "T":
         """The answer to `question` on a connection of its own."""
-        connection = self.connect()
-        try:
+        with self.connect() as connection:
             return question(connection)
-        finally:
-            connection.close()
 
 
-class ScratchConnection:
-    """One connection to a scratch server. Its errors are ToolkitErrors."""
+class ScratchConnection(BinaryConnection):
+    """An open connection to a scratch server."""
 
-    def __init__(self, client: redis.Redis, name: str, notes_database: int) -> None:
-        self._client, self._name = client, name
-        self.notes_database = notes_database
-        try:
-            self._connection = take_connection(client)
-        except redis.RedisError as error:
-            raise self._unreachable(error) from None
-        self.pipeline = Pipeline(self._connection, name)
-
-    def ask(self, *command: str | bytes | int) -> Any:
-        """The reply; raises Refused with the server's own error, Unreachable when it is gone."""
-        self.send(*command)
-        return self.receive()
-
-    def send(self, *command: str | bytes | int) -> None:
-        """Send a command whose reply is received later, after those to earlier ones; raises Unreachable."""
-        try:
-            self._connection.send_command(*command)
-        except redis.RedisError as error:
-            raise self._unreachable(error) from None
-
-    def receive(self) -> Any:
-        """The next reply; raises as `ask` does."""
-        try:
-            return self._connection.read_response()
-        except redis.exceptions.ResponseError as error:
-            raise Refused(str(error)) from None
-        except redis.RedisError as error:
-            raise self._unreachable(error) from None
-
-    def ask_all(self, commands: Sequence[Sequence[str | bytes | int]]) -> list[Any]:
-        """The replies to commands that are sent at once; raises the first error when all have come."""
-        try:
-            self._connection.send_packed_command(self._connection.pack_commands(commands))
-        except redis.RedisError as error:
-            raise self._unreachable(error) from None
-        replies, problem = [], None
-        for _ in commands:
-            try:
-                replies.append(self.receive())
-            except Refused as error:
-                problem = problem or error
-        if problem is not None:
-            raise problem
-        return replies
+    def __init__(self, server: ScratchServer, password: str, seconds: float) -> None:
+        timeouts = Timeouts(CONNECT_SECONDS, seconds)
+        super().__init__(server.name, new_connection((server.host, server.port), "", password, timeouts, decode=False))
+        self.notes_database = server.notes_database
+        self.pipeline = Pipeline(self._connection, server.name)
+        self.open()
 
     def raw_bytes(self) -> Iterator[bytes]:
         """What the server sends from now on, unparsed. Raises Unreachable when that ends."""
@@ -172,21 +131,8 @@ class ScratchConnection:
             while chunk := self._connection._sock.recv(RAW_BYTES):
                 yield chunk
         except OSError as error:
-            raise self._unreachable(error) from None
-        raise self._unreachable(ConnectionError("it closed the connection"))
-
-    def skip(self, replies: int) -> None:
-        """Read and discard pending replies, ignoring errors."""
-        with contextlib.suppress(Unreachable):
-            for _ in range(replies):
-                with contextlib.suppress(Refused):
-                    self.receive()
-
-    def close(self) -> None:
-        self._client.close()
-
-    def _unreachable(self, error: Exception) -> Unreachable:
-        return Unreachable(f"{self._name} does not answer: {error}")
+            raise self._explain(error) from None
+        raise self._explain(ConnectionError("it closed the connection"))
 
 
 @contextmanager

@@ -29,8 +29,8 @@ from topologies.data.digest import (
 )
 from topologies.data.pipeline import Pipeline
 from topologies.data.short_strings import scan_steps
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules.known import READ_BY, READ_TYPES, VALUE_READERS, loaded_modules
 
 T = TypeVar("T")

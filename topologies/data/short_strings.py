@@ -14,8 +14,8 @@ import hiredis
 
 from topologies.data.digest import Part, frame, letter_of, whole
 from topologies.data.pipeline import Pipeline
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import info_fields
+from topologies.servers.server_connection import Refused
 
 CHUNK_BYTES = 65_536
 """A longer string is hashed in several chunks, which is left to the script."""

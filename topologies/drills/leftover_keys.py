@@ -7,7 +7,8 @@ from topologies.drills.load.load_plan import KEY_PREFIX
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import observe_stack
 from topologies.health.observing.shards import live_shards
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 
 SCAN_COUNT = 1000
@@ -35,7 +36,7 @@ def remove_leftover_keys(access: Access, seconds: float = SCAN_SECONDS) -> dict[
 
     def remove(link: Link) -> int:
         link.ensure_ours()
-        replies = [reply for names in leftover_keys(link) for reply in link.ask_all([("UNLINK", name) for name in names])]
+        replies = [reply for names in leftover_keys(link) for reply in link.try_all([("UNLINK", name) for name in names])]
         if refused := next((reply for reply in replies if isinstance(reply, Refused)), None):
             raise refused
         return len(replies)

@@ -18,7 +18,8 @@ from topologies.health.observing.endpoint_routes import misrouted_endpoints
 from topologies.health.observing.facts import PAUSED, Facts
 from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.health.observing.sync_loops import find_sync_loops
-from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Link, Refused
+from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Link
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory
 
 REFUSALS = ("NOREPLICAS", "MISCONF")
@@ -79,7 +80,7 @@ def try_writes(fleet: Fleet, observation: Observation) -> dict[str, str]:
 
 def _try_write(link: Link) -> str | ToolkitError:
     try:
-        (reply,) = link.ask_all([WRITE_NOTHING])
+        (reply,) = link.try_all([WRITE_NOTHING])
     except Unreachable:  # INFO does not show a pause
         link.ask("PING")  # raises if the server answers nothing at all
         return PAUSED

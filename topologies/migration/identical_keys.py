@@ -11,7 +11,7 @@ from topologies.data.scratch_server import ScratchConnection
 from topologies.migration.server_flow import SCAN_COUNT, Flow
 from topologies.migration.shard_writer import ShardWriter
 from topologies.migration.source_facts import count_in_keyspace
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 READ_BYTES = 1 << 20
 GET, DUMP, EXPIRY = (b"*2\r\n$%d\r\n%b\r\n$%%d\r\n%%b\r\n" % (len(name), name) for name in (b"GET", b"DUMP", b"PEXPIRETIME"))

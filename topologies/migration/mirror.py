@@ -18,7 +18,6 @@ import redis
 from redis.crc import key_slot
 
 from topologies.data.copy.snapshot_requirements import server_fields
-from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.module_obstacles import ask_each
 from topologies.migration.notifications import PROBE, Events, require_notifications
@@ -26,10 +25,10 @@ from topologies.migration.obstacles import require_no_functions
 from topologies.migration.relay import LOOPBACK, MIRROR, POLL_SECONDS, Relay, find_relays, start_relays
 from topologies.migration.source import Source
 from topologies.migration.source_facts import count_calls
-from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client
+from topologies.migration.source_server import TIMEOUTS, Login, SourceServer, binary_client, binary_connection
 from topologies.migration.stream_commands import Key, by_database
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, slots_in
+from topologies.servers.server_connection import BinaryConnection, Refused
 from topologies.spec.modules import search, time_series
 from topologies.spec.modules.known import NOTIFYING
 from topologies.stack.inventory import Engine
@@ -57,9 +56,9 @@ class KeyFollower:
         self._name, self._slots = str(server), frozenset(slots_in(server.slots))
         self._expiry = "PEXPIRETIME" if knows_times else "PTTL"
         self._options = ("REPLACE", "ABSTTL") if knows_times else ("REPLACE",)
-        client = binary_client(server, login)
-        self._source, self._mirror = ScratchConnection(client, self._name, 0), mirror.connect()
-        self._client = client
+        self._source = binary_connection(server, login)
+        self._mirror = mirror.connect()
+        self._client = binary_client(server, login)
         self._changed: dict[Key, None] = {}
         self._silent: dict[Key, bytes] = {}
         """Checksums of the mirrored keys that can change without a notification. Expiry changes are always notified."""
@@ -97,6 +96,7 @@ class KeyFollower:
     def close(self) -> None:
         self._stop.set()
         self._thread.join(TIMEOUTS.command_seconds)
+        self._client.close()
         self._source.close()
         self._mirror.close()
 
@@ -263,16 +263,16 @@ class KeyFollower:
             self._functions = found
 
 
-def _databases_in(connection: ScratchConnection) -> list[int]:
+def _databases_in(connection: BinaryConnection) -> list[int]:
     """The databases that have keys now: a service may hide how many it has."""
     return databases_with_keys(info_fields(bytes(connection.ask("INFO", "keyspace")).decode()))
 
 
-def _ask(connection: ScratchConnection, database: int, commands: Sequence[tuple[Any, ...]]) -> list[Any]:
+def _ask(connection: BinaryConnection, database: int, commands: Sequence[tuple[Any, ...]]) -> list[Any]:
     return connection.ask_all([("SELECT", database), *commands])[1:]
 
 
-def _scan(connection: ScratchConnection, database: int) -> Iterator[list[bytes]]:
+def _scan(connection: BinaryConnection, database: int) -> Iterator[list[bytes]]:
     cursor = b"0"
     while True:
         [[cursor, names]] = _ask(connection, database, [("SCAN", cursor, "COUNT", SCAN_COUNT)])

@@ -1,16 +1,14 @@
 """Whether a target can take what the modules of a source hold. `plan` and `run` ask the same questions."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing
 from dataclasses import dataclass
 from typing import Any
 
-from topologies.data.scratch_server import ScratchConnection
 from topologies.migration.source import Source
 from topologies.migration.source_facts import HIDDEN_INDEXES, SourceFacts
 from topologies.migration.source_server import binary_connection
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
+from topologies.servers.server_connection import BinaryConnection, Refused, worked
 from topologies.spec.engine_versions import version_key
 from topologies.spec.fields.engine import ALL_MODULES, EngineSpec
 from topologies.spec.modules import known, search, time_series
@@ -32,7 +30,7 @@ class TargetModules:
 
     @classmethod
     def running(cls, target: Source, facts: SourceFacts) -> "TargetModules":
-        with closing(binary_connection(target.primaries[0], target.login)) as connection:
+        with binary_connection(target.primaries[0], target.login) as connection:
             is_split = facts.shards > 1 and search.has_search(connection.ask) and search.serves_one_shard(connection.ask)
         return cls(frozenset(facts.module_versions), facts.module_arguments, target.topology == "cluster", is_split)
 
@@ -89,25 +87,18 @@ def state_obstacles(source: Source, facts: SourceFacts, target: TargetModules) -
 
 
 def _families(source: Source) -> Iterator[time_series.Family]:
-    with closing(binary_connection(source.primaries[0], source.login)) as connection:
+    with binary_connection(source.primaries[0], source.login) as connection:
         for database in databases_with_keys(info_fields(bytes(connection.ask("INFO", "keyspace")).decode())):
             connection.ask("SELECT", database)
             yield from time_series.all_families(connection.ask, lambda commands: ask_each(connection, commands))
 
 
-def ask_each(connection: ScratchConnection, commands: Sequence[Sequence[Any]]) -> list[Any]:
+def ask_each(connection: BinaryConnection, commands: Sequence[Sequence[Any]]) -> list[Any]:
     """The replies to commands about keys that may be gone by now; None for those."""
-    for command in commands:
-        connection.send(*command)
-    replies, refusal = [], None
-    for _ in commands:
-        try:
-            replies.append(connection.receive())
-        except Refused as error:
-            replies.append(None)
-            refusal = refusal if "does not exist" in str(error) or "WRONGTYPE" in str(error) else error
-    if refusal:
-        raise refusal
+    replies: list[Any] = []
+    for reply in connection.try_all(commands):
+        is_gone = isinstance(reply, Refused) and ("does not exist" in str(reply) or "WRONGTYPE" in str(reply))
+        replies.append(None if is_gone else worked(reply))
     return replies
 
 

@@ -13,10 +13,10 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.migration.source import Source
 from topologies.migration.source_server import TIMEOUTS, Login, SourceConnection, SourceServer, binary_client
 from topologies.servers.connect import take_connection
-from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import CHUNK_BYTES
 from topologies.servers.replies import pairs
 from topologies.servers.resp import packed
+from topologies.servers.server_connection import Refused
 
 CHANNELS = "__keyspace@*__:*"
 PARAMETER = "notify-keyspace-events"

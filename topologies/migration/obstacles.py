@@ -2,13 +2,11 @@
 
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import closing
 from itertools import islice
 from typing import Any
 
 from topologies.data.copy.opaque_keys import READABLE_TYPES
 from topologies.data.copy.snapshot_requirements import library_conflict, read_libraries
-from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
 from topologies.migration.module_obstacles import TargetModules, entry_like_source, module_notes, other_settings, state_obstacles
 from topologies.migration.notifications import require_notifications
@@ -17,8 +15,8 @@ from topologies.migration.source_facts import SourceFacts, count_expiring_hashes
 from topologies.migration.source_server import SourceConnection, SourceServer, binary_connection
 from topologies.migration.source_writes import OLDEST
 from topologies.servers.capacity import Capacity
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields, items
+from topologies.servers.server_connection import BinaryConnection, Refused
 from topologies.spec.engine_versions import Release, reads_data_of, release
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import database_limit
@@ -95,10 +93,10 @@ def _field(flat: Sequence[Any], name: bytes) -> Any:
     return dict(zip(flat[::2], flat[1::2], strict=True)).get(name)
 
 
-def _scan(source: Source, *options: str) -> Iterator[tuple[SourceServer, ScratchConnection, list[bytes]]]:
+def _scan(source: Source, *options: str) -> Iterator[tuple[SourceServer, BinaryConnection, list[bytes]]]:
     """The keys of a source in batches, each with a connection to its database."""
     for server in source.primaries:
-        with closing(binary_connection(server, source.login)) as connection:
+        with binary_connection(server, source.login) as connection:
             for database in databases_with_keys(info_fields(bytes(connection.ask("INFO", "keyspace")).decode())):
                 connection.ask("SELECT", database)
                 cursor = None
@@ -197,7 +195,7 @@ def _require_movable_libraries(source: Source) -> None:
         raise CheckFailed(problem)
 
 
-def require_no_functions(connection: ScratchConnection, server: str, refusal: Refused) -> None:
+def require_no_functions(connection: BinaryConnection, server: str, refusal: Refused) -> None:
     """Raises CheckFailed if a server that refuses FUNCTION has libraries. Redis before 7.0 has neither."""
     if int(info_fields(bytes(connection.ask("INFO", "memory")).decode()).get("number_of_libraries", 0)):
         raise CheckFailed(f"the functions on {server} cannot be read ({refusal}): allow FUNCTION LIST and DUMP for this login")
@@ -205,7 +203,7 @@ def require_no_functions(connection: ScratchConnection, server: str, refusal: Re
 
 def _libraries(source: Source) -> Iterator[tuple[bytes, bytes, frozenset[bytes]]]:
     for server in source.primaries:
-        with closing(binary_connection(server, source.login)) as connection:
+        with binary_connection(server, source.login) as connection:
             try:
                 yield from read_libraries(connection)
             except Refused as error:

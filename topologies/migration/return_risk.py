@@ -1,7 +1,5 @@
 """Whether the source may have data that the stack has not, so that a return would lose it."""
 
-from contextlib import closing
-
 from redis.crc import key_slot
 
 from topologies.errors import NotOurs
@@ -60,7 +58,7 @@ def require_same_data(stack: Source, source: Source) -> None:
 
 
 def _sample(server: SourceServer, login: Login) -> set[Key]:
-    with closing(binary_connection(server, login)) as connection:
+    with binary_connection(server, login) as connection:
         databases = databases_with_keys(info_fields(bytes(connection.ask("INFO", "keyspace")).decode()))
         found = {number: connection.ask_all([("SELECT", number), *[("RANDOMKEY",)] * SAMPLE])[1:] for number in databases}
     return {(database, name) for database, names in found.items() for name in names if name is not None}
@@ -70,7 +68,7 @@ def _holds_any(stack: Source, keys: set[Key]) -> bool:
     for server in stack.primaries:
         slots = frozenset(slots_in(server.slots))
         own = [(number, name) for number, name in keys if number < server.databases and (not slots or key_slot(name) in slots)]
-        with closing(binary_connection(server, stack.login)) as connection:
+        with binary_connection(server, stack.login) as connection:
             if any(connection.ask_all([("SELECT", number), ("EXISTS", name)])[1] for number, name in own):
                 return True
     return False

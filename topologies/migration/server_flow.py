@@ -35,10 +35,10 @@ from topologies.migration.stream_commands import (
     key_positions,
 )
 from topologies.migration.target import Target
-from topologies.servers.node_connections import Refused
 from topologies.servers.replication_stream import Command, ReplicationStream, StreamGap
 from topologies.servers.replies import info_fields, keys_by_database
 from topologies.servers.resp import packed
+from topologies.servers.server_connection import Refused
 from topologies.spec.engine_versions import version_key
 from topologies.spec.modules import search, time_series
 from topologies.stack.inventory import database_limit

@@ -16,8 +16,8 @@ from topologies.data.copy.target_shards import PRIMARY_CHANGED, REPLY_BYTES, Tar
 from topologies.migration.stream_commands import Key
 from topologies.migration.target import Target
 from topologies.servers.connect import new_connection
-from topologies.servers.node_connections import Refused
 from topologies.servers.resp import packed
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 
 CHECKPOINT_PREFIX = "redis-topologies:migration"

@@ -12,8 +12,8 @@ from topologies.errors import CheckFailed, InvalidInput, NotOurs, Unreachable, U
 from topologies.migration.source_server import Login, SourceConnection, SourceLoginRefused, SourceServer, WrongCertificateName
 from topologies.servers.closed_for_restore import MIGRATION
 from topologies.servers.connect import ANY_NAME
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import cluster_nodes, items, keys_by_database, pairs, sentinel_entry, text
+from topologies.servers.server_connection import Refused
 from topologies.spec.engine_versions import version_key
 from topologies.spec.ports_and_subnets import DATA_PORT
 from topologies.stack.inventory import DEFAULT_DATABASES, Topology

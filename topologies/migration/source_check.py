@@ -10,19 +10,18 @@ Only a source that has run these commands is read.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from typing import Any
 
 from topologies.data.copy.snapshot_requirements import server_fields
-from topologies.data.scratch_server import ScratchConnection
 from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
 from topologies.migration.server_flow import Flow
 from topologies.migration.source_facts import count_calls, count_expiring_hashes
 from topologies.migration.source_server import Login, SourceServer, binary_connection
 from topologies.migration.stream_commands import Key, by_database
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
+from topologies.servers.server_connection import BinaryConnection, Refused
 
 HASH, VECTOR_SET = b"hash", b"vectorset"
 SET_FIELD_EXPIRY = frozenset({"hexpire", "hpexpire", "hexpireat", "hpexpireat", "hsetex", "hgetex", "hpersist"})
@@ -77,9 +76,9 @@ class SourceCheck:
         self._flow.copy_again(self._suspects)
 
     @contextmanager
-    def _source(self) -> Iterator[ScratchConnection]:
+    def _source(self) -> Iterator[BinaryConnection]:
         try:
-            with closing(binary_connection(self._server, self._login)) as connection:
+            with binary_connection(self._server, self._login) as connection:
                 yield connection
         except Refused as error:
             raise CheckFailed(
@@ -87,7 +86,7 @@ class SourceCheck:
                 f"{error}. Allow this login to read all keys and to run scripts (~* +@read +@scripting)"
             ) from None
 
-    def _differing(self, source: ScratchConnection, database: int, names: Sequence[bytes], types: set[bytes]) -> Iterator[bytes]:
+    def _differing(self, source: BinaryConnection, database: int, names: Sequence[bytes], types: set[bytes]) -> Iterator[bytes]:
         relay = self._flow.control
         kinds = dict(zip(names, _ask_each(relay, database, [("TYPE", name) for name in names]), strict=True))
         hashes = [name for name, kind in kinds.items() if kind == HASH and HASH in types]
@@ -103,7 +102,7 @@ def _read_only(value: str) -> tuple[str, ...]:
     return "CONFIG", "SET", "replica-read-only", value
 
 
-def _field_expiries(server: ScratchConnection, database: int, names: Sequence[bytes]) -> dict[bytes, dict[bytes, int]]:
+def _field_expiries(server: BinaryConnection, database: int, names: Sequence[bytes]) -> dict[bytes, dict[bytes, int]]:
     """When each field of these hashes expires."""
     found = zip(names, _ask_each(server, database, [("HKEYS", name) for name in names]), strict=True)
     hashes = {name: fields for name, fields in found if fields}
@@ -112,7 +111,7 @@ def _field_expiries(server: ScratchConnection, database: int, names: Sequence[by
     return {name: dict(zip(hashes[name], when, strict=True)) for name, when in times if when}
 
 
-def _ask_each(server: ScratchConnection, database: int, commands: Sequence[tuple[Any, ...]]) -> list[Any]:
+def _ask_each(server: BinaryConnection, database: int, commands: Sequence[tuple[Any, ...]]) -> list[Any]:
     """The replies; None for a key that has another type by now."""
     if not commands:
         return []
@@ -122,7 +121,7 @@ def _ask_each(server: ScratchConnection, database: int, commands: Sequence[tuple
     return [_next_reply(server) for _ in commands]
 
 
-def _next_reply(server: ScratchConnection) -> Any:
+def _next_reply(server: BinaryConnection) -> Any:
     try:
         return server.receive()
     except Refused as error:
@@ -131,7 +130,7 @@ def _next_reply(server: ScratchConnection) -> Any:
         return None
 
 
-def _scan(relay: ScratchConnection, types: Iterable[bytes]) -> Iterator[Key]:
+def _scan(relay: BinaryConnection, types: Iterable[bytes]) -> Iterator[Key]:
     for database in databases_with_keys(server_fields(relay)):
         for kind in types:
             cursor = None

@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 
 from topologies.migration.source import Source
 from topologies.migration.source_server import SourceConnection
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply, data_memory_bytes, info_fields, items, keys_by_database, pairs, text
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules.known import module_versions
 
 EXPIRING_FIELDS = ("subexpiry", "keys_with_volatile_items")

@@ -1,16 +1,13 @@
 """One server of a source: its address, the login, and connections to it."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Self
 
 import redis
 
-from topologies.data.scratch_server import ScratchConnection
-from topologies.errors import Unreachable
+from topologies.errors import ToolkitError, Unreachable
 from topologies.servers.connect import ForeignTls, new_connection, open_client
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply, Slots, info_fields, text
+from topologies.servers.server_connection import BinaryConnection, Refused, ServerConnection
 from topologies.servers.timeouts import Timeouts
 
 TIMEOUTS = Timeouts(connect_seconds=5.0, command_seconds=10.0)
@@ -66,62 +63,29 @@ class SourceServer:
         return ForeignTls(login.certificate, self.tls_name)
 
 
-class SourceConnection:
-    """One connection to a server of the source, whose replies are text. Its errors are ToolkitErrors."""
+class SourceConnection(ServerConnection[Reply]):
+    """An open connection to a server of the source. Its replies are text if `decode`."""
 
-    def __init__(self, server: SourceServer, login: Login) -> None:
-        self._server, self._login = server, login
+    def __init__(self, server: SourceServer, login: Login, decode: bool = True) -> None:
         address = (server.host, server.port)
-        self._connection = new_connection(address, login.user, login.password, TIMEOUTS, True, login.ca, server.tls(login))
-        try:
-            self._connection.connect()
-        except redis.RedisError as error:
-            self.close()
-            raise self._explained(error) from None
-
-    def ask(self, *command: str | int) -> Reply:
-        """The reply; raises Refused with the server's own error, Unreachable when it does not answer."""
-        return self.ask_all([command])[0]
-
-    def ask_all(self, commands: Sequence[Sequence[str | int]]) -> list[Reply]:
-        """Pipeline commands and return their replies. Raises the first error after all have run."""
-        replies: list[Reply] = []
-        refusal: redis.ResponseError | None = None
-        try:
-            self._connection.send_packed_command(self._connection.pack_commands(commands))
-            for _ in commands:
-                try:
-                    replies.append(self._connection.read_response())
-                except redis.ResponseError as error:
-                    refusal = refusal or error
-        except redis.RedisError as error:
-            raise self._explained(error) from None
-        if refusal:
-            raise self._explained(refusal)
-        return replies
+        connection = new_connection(address, login.user, login.password, TIMEOUTS, decode, login.ca, server.tls(login))
+        super().__init__(str(server), connection)
+        self._login = login
+        self.open()
 
     def info(self, *sections: str) -> dict[str, str]:
         return info_fields(text(self.ask("INFO", *sections)))
 
-    def close(self) -> None:
-        self._connection.disconnect()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def _explained(self, error: redis.RedisError) -> Refused | Unreachable:
+    def _explain(self, error: Exception) -> ToolkitError:
         if isinstance(error, redis.AuthenticationError):
-            return SourceLoginRefused(f"{self._server} wants another user or password: {error}")
+            return SourceLoginRefused(f"{self._name} wants another user or password: {error}")
         if isinstance(error, redis.ResponseError) and not isinstance(error, redis.ConnectionError):
             return Refused(str(error))
         if "mismatch, certificate is not valid" in str(error):
-            return WrongCertificateName(f"{self._server} has a certificate for another name; use that in the address: {error}")
+            return WrongCertificateName(f"{self._name} has a certificate for another name; use that in the address: {error}")
         if self._login.ca and not self._login.certificate and any(part in str(error).lower() for part in WITHOUT_CERTIFICATE):
-            return Unreachable(f"{self._server} probably wants a client certificate; name it with --cert and --key: {error}")
-        return Unreachable(f"{self._server} does not answer: {error}")
+            return Unreachable(f"{self._name} probably wants a client certificate; name it with --cert and --key: {error}")
+        return super()._explain(error)
 
 
 def binary_client(server: SourceServer, login: Login) -> redis.Redis:
@@ -130,6 +94,5 @@ def binary_client(server: SourceServer, login: Login) -> redis.Redis:
     return open_client(address, login.user or None, login.password, TIMEOUTS, login.ca, server.tls(login), protocol=2)
 
 
-def binary_connection(server: SourceServer, login: Login) -> ScratchConnection:
-    """One connection of `binary_client`; close it."""
-    return ScratchConnection(binary_client(server, login), str(server), 0)
+def binary_connection(server: SourceServer, login: Login) -> BinaryConnection:
+    return SourceConnection(server, login, decode=False)

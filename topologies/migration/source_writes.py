@@ -14,8 +14,8 @@ from typing import Any
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceConnection
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import items, keys_by_database, text
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules.known import UNFLAGGED_WRITES, Uncategorised, module_versions
 from topologies.util.progress import Report
 

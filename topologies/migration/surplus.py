@@ -6,9 +6,9 @@ from topologies.data.scratch_server import ScratchConnection
 from topologies.migration.server_flow import Flow
 from topologies.migration.shard_writer import CHECKPOINT_PREFIX, ShardWriter
 from topologies.migration.source_facts import count_expiring_hashes, count_in_keyspace
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import databases_with_keys, info_fields
 from topologies.servers.resp import packed
+from topologies.servers.server_connection import Refused
 
 SCAN_COUNT = 5000
 MISSING = b"""

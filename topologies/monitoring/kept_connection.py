@@ -16,6 +16,7 @@ from redis.exceptions import RedisError, ResponseError
 
 from topologies.health.observing.obstacles import Obstacle, drops_connections, obstacle_in
 from topologies.servers.connect import new_connection
+from topologies.servers.server_connection import is_drop
 from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
 
@@ -115,7 +116,9 @@ class KeptConnection:
         try:
             connection.connect()
         except (RedisError, OSError) as error:
-            self._refusal = obstacle_in(str(error)) or (Obstacle.MAXCLIENTS if drops_connections(address, str(error)) else None)
+            self._refusal = obstacle_in(str(error))
+            if self._refusal is None and is_drop(error) and drops_connections(address):
+                self._refusal = Obstacle.MAXCLIENTS
             return None
         self._refusal = None
         return connection

@@ -29,10 +29,11 @@ from topologies.health.observing.shards import live_shard_of, live_shards
 from topologies.health.observing.slots import cluster_slots
 from topologies.remedies import Remedy
 from topologies.servers.elections import election_seconds, has_recent_election
-from topologies.servers.node_connections import Command, Fleet, Link, Refused
+from topologies.servers.node_connections import Command, Fleet, Link
 from topologies.servers.replies import Replication, Reply, items, pairs, sentinel_entry
 from topologies.servers.replies import role as parse_role
 from topologies.servers.sentinel_hello import pass_on_primary
+from topologies.servers.server_connection import Refused, TimedOut
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.util.progress import Report
 from topologies.util.waiting import Wait, wait_until
@@ -486,9 +487,9 @@ def _ask_one_sentinel(fleet: Fleet, service: str, sentinels: Iterable[NodeEntry]
                 return False
             reasons.append(f"{sentinel.name}: {error}")
             continue
+        except TimedOut:
+            return True  # it may have begun, so no other sentinel may be asked
         except Unreachable as error:
-            if "did not answer within" in str(error):
-                return True  # it may have begun, so no other sentinel may be asked
             reasons.append(str(error))
             continue
         return True
@@ -530,7 +531,7 @@ def _promote_directly(fleet: Fleet, inventory: Inventory, switch: Switch) -> Nod
 
 def _first_refusal(link: Link, commands: Sequence[Command]) -> Refused | None:
     """Send commands in one write, so that the server gets all of them or none, whenever this process dies."""
-    return next((reply for reply in link.ask_all(commands) if isinstance(reply, Refused)), None)
+    return next((reply for reply in link.try_all(commands) if isinstance(reply, Refused)), None)
 
 
 def _release_endpoints(fleet: Fleet, inventory: Inventory, switch: Switch, new: NodeEntry) -> None:

@@ -14,8 +14,8 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.operations.reshard.migrate import migrate_command
 from topologies.repair.problem_types import MisplacedKeys
 from topologies.servers.capacity import more_memory
-from topologies.servers.key_connection import KeyLink, RawCommand, worked
-from topologies.servers.node_connections import Refused
+from topologies.servers.key_connection import KeyLink, RawCommand
+from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import BATCH_BYTES, BATCH_KEYS, KeyBatch, count_keys, used_databases
 from topologies.stack.inventory import Access
 

@@ -4,8 +4,9 @@ import math
 from dataclasses import dataclass
 
 from topologies.remedies import Advice, Remedy
-from topologies.servers.node_connections import Link, Refused
+from topologies.servers.node_connections import Link
 from topologies.servers.replies import info_fields, module_names, pairs, text
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Inventory
 from topologies.util.byte_sizes import MIB, format_bytes
 
@@ -39,7 +40,7 @@ class Capacity:
 def read_capacity(link: Link, inventory: Inventory) -> Capacity:
     """Ask a server for its limits. Its `maxmemory` is the declared one: while it is closed for a restore, it has none."""
     names = ("databases", "cluster-databases", "cluster-enabled", "repl-backlog-size")
-    config, replication, modules = link.ask_all([["CONFIG", "GET", *names], ["INFO", "replication"], ["INFO", "modules"]])
+    config, replication, modules = link.try_all([["CONFIG", "GET", *names], ["INFO", "replication"], ["INFO", "modules"]])
     for reply in (config, replication, modules):
         if isinstance(reply, Refused):
             raise reply

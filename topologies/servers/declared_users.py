@@ -6,8 +6,9 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.security.password_hashes import KEY_USER, server_hashes
 from topologies.servers.acl_users import User, declared_user, live_user, may_stay_connected, only_rotated, user_problems
 from topologies.servers.closed_for_restore import closed_for, users_while_closed
-from topologies.servers.node_connections import Command, Link, Refused, title_of
+from topologies.servers.node_connections import Command, Link, title_of
 from topologies.servers.replies import Reply, info_fields, items, text
+from topologies.servers.server_connection import Refused
 from topologies.spec.acl_syntax import Categories
 from topologies.spec.user_names import APPLICATION_USER, DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import Access, NodeEntry
@@ -46,7 +47,7 @@ def restore_users(link: Link, access: Access) -> dict[str, str]:
     problems, commands = user_changes(link, access, _present_users_for(link, access))
     if problems:
         link.ensure_ours()
-        for reply in link.ask_all(commands):
+        for reply in link.try_all(commands):
             if isinstance(reply, Refused):
                 raise CheckFailed(f"{link.node.name} does not take the declared users: {reply}")
     return problems
@@ -129,7 +130,7 @@ def _live_users(link: Link) -> dict[str, User]:
 def _categories(link: Link) -> Categories:
     """`all` is asked for too, because the commands of a module need not be in any category."""
     names = [text(name) for name in items(link.ask("ACL", "CAT"))]
-    replies: list[Reply | Refused] = link.ask_all([*(["ACL", "CAT", name] for name in names), ["COMMAND", "LIST"]])
+    replies: list[Reply | Refused] = link.try_all([*(["ACL", "CAT", name] for name in names), ["COMMAND", "LIST"]])
     return {
         name: frozenset(text(command).lower() for command in items(reply))
         for name, reply in zip((*names, "all"), replies, strict=True)

@@ -9,9 +9,10 @@ from collections.abc import Callable
 from typing import Any
 
 from topologies.errors import Undetermined
-from topologies.servers.key_connection import KeyLink, RawCommand, worked
+from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import SLOT_COUNT, cluster_nodes, info_fields, slots_in
+from topologies.servers.server_connection import worked
 from topologies.servers.slot_keys import COUNTED_SLOTS
 from topologies.util.waiting import Wait
 

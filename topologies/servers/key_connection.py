@@ -5,7 +5,7 @@ from typing import Any
 
 from topologies.errors import NotOurs
 from topologies.servers.connect import is_redis_at
-from topologies.servers.node_connections import IDENTITY_PARAMETER, Link, Refused, endpoint, identity_problem, inside_endpoint
+from topologies.servers.node_connections import IDENTITY_PARAMETER, Link, endpoint, identity_problem, inside_endpoint
 from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, Timeouts
 from topologies.stack.inventory import Access, NodeEntry
 
@@ -55,7 +55,7 @@ class KeyLink(Link):
         if not commands:
             return []
         self.select(database)
-        return list(self.ask_all(commands))  # type: ignore[arg-type]  # the encoder takes bytes too
+        return self.try_all(commands)
 
     def select(self, database: int) -> None:
         """Change to another database; raises Refused when the server does not have it."""
@@ -78,10 +78,3 @@ class KeyLink(Link):
         if problem:
             raise NotOurs(problem)
         self._verified = True
-
-
-def worked(reply: Any) -> Any:
-    """The reply, or the server's error raised."""
-    if isinstance(reply, Refused):
-        raise reply
-    return reply

@@ -6,20 +6,18 @@ address that was used before.
 """
 
 import re
-import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
-from contextlib import contextmanager
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
 import redis
-from redis.exceptions import AskError, MovedError
 
-from topologies.errors import ExitCode, NotOurs, ToolkitError, Unreachable
-from topologies.remedies import Message, Part, Remedy, advised, by_hand
+from topologies.errors import NotOurs, ToolkitError, Unreachable
+from topologies.remedies import Remedy, advised
 from topologies.servers.connect import new_connection, open_client
 from topologies.servers.replies import Reply, pairs, text
+from topologies.servers.server_connection import Dropped, ServerConnection, TimedOut, is_drop
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate, certificate_on
 from topologies.spec.ports_and_subnets import DATA_PORT, SENTINEL_PORT, port_shift
@@ -33,27 +31,6 @@ IDENTITY_PREFIX = "redis-topologies:"
 IDENTITY_PARAMETER = "proc-title-template"
 MOST_THREADS = 64
 """Number of nodes that are asked at the same time."""
-
-
-CONDITIONS = re.compile(
-    "^(MISCONF|NOREPLICAS|BUSY) |when used memory >|against a read only replica|cluster is down|slot not served|MASTER is down"
-)
-"""The errors that come from a server's condition, and not from the command. redis-py removes the codes of some."""
-
-
-class Refused(ToolkitError):
-    """A server answered a command with an error; the message is the server's own."""
-
-    def __init__(self, *parts: Part) -> None:
-        super().__init__(*parts)
-        if CONDITIONS.search(str(self)):
-            self.exit_code = ExitCode.MISSED
-
-    @property
-    def explanation(self) -> Message:
-        if self.exit_code == ExitCode.BROKEN:
-            return advised(self)
-        return advised(f"a server refuses: {str(self).rstrip('.')}", by_hand("remove that cause, and run this command again"))
 
 
 class LoginRefused(NotOurs):
@@ -124,19 +101,16 @@ def identity_problem(stack: str, node: NodeEntry, title: str) -> str | None:
     )
 
 
-class Link:
-    """One connection to one node. It opens when it is first used, and again after a failure."""
+class Link(ServerConnection[Reply]):
+    """One connection to one node. It raises NotOurs when another server answers there."""
 
     def __init__(self, access: Access, node: NodeEntry, user: str = "admin", timeouts: Timeouts = DEFAULT_TIMEOUTS) -> None:
         self.node = node
         self._stack = access.inventory.stack
         self._user = user
         self._timeouts = timeouts
-        self._lock = threading.Lock()
-        self._open = False
         self._verified = False
-        self._connections = self._new_connections(access)
-        self._connection = self._connections[0]
+        super().__init__(node.name, *self._new_connections(access))
 
     def _new_connections(self, access: Access, decode: bool = True) -> list[Any]:
         """Return the connections to try, in order: TLS if the node supports it, then plaintext if the node accepts that.
@@ -151,41 +125,6 @@ class Link:
 
     def _endpoint(self) -> tuple[str, int]:
         return endpoint(self.node)
-
-    def ask(self, *command: str | int) -> Reply:
-        """The reply to one command; raises Refused with the server's error, Unreachable or NotOurs."""
-        reply = self.ask_all([command])[0]
-        if isinstance(reply, Refused):
-            raise reply
-        return reply
-
-    def ask_all(self, commands: Sequence[Command]) -> list[Reply | Refused]:
-        """Send commands in one pipeline, and return their replies. A command that fails has a `Refused` as its reply."""
-        with self.asking(commands) as replies:
-            pass
-        return replies
-
-    @contextmanager
-    def asking(self, commands: Sequence[Command]) -> Iterator[list[Reply | Refused]]:
-        """Send commands, and read their replies into the list when the block ends; meanwhile other links can be asked."""
-        if not self._lock.acquire(blocking=False):
-            raise Unreachable(f"{self.node.name} has not answered an earlier command yet")
-        try:
-            if not self._open:
-                self._connect()
-                self._open = True
-            self._connection.send_packed_command(self._connection.pack_commands(commands), check_health=False)
-            replies: list[Reply | Refused] = []
-            yield replies
-            replies += [self._read() for _ in commands]
-        except redis.RedisError as error:
-            self.close()
-            raise self._explain(error) from None
-        except BaseException:
-            self.close()
-            raise
-        finally:
-            self._lock.release()
 
     def ensure_ours(self) -> None:
         """Check that this is the right server, once per connection; raises NotOurs.
@@ -206,35 +145,15 @@ class Link:
 
     def close(self) -> None:
         """Close the connection; the next command opens a new one, whose server is checked again."""
-        self._open = False
         self._verified = False
-        self._connection.disconnect()
+        super().close()
 
-    def _connect(self) -> None:
-        for connection in self._connections:
-            self._connection = connection
-            try:
-                connection.connect()
-                break
-            except redis.ConnectionError:
-                if connection is self._connections[-1]:
-                    raise
-
-    def _read(self) -> Reply | Refused:
-        try:
-            reply: Reply = self._connection.read_response()
-        except AskError as error:  # redis-py removes the code, MOVED or ASK, from the message
-            return Refused(f"{'MOVED' if isinstance(error, MovedError) else 'ASK'} {error}")
-        except redis.ResponseError as error:
-            return Refused(str(error))
-        return reply
-
-    def _explain(self, error: redis.RedisError) -> ToolkitError:
+    def _explain(self, error: Exception) -> ToolkitError:
         host, port = endpoint(self.node)
         where = f"{self.node.name} at {host}:{port}"
         if isinstance(error, redis.TimeoutError):
             seconds = max(self._timeouts.connect_seconds, self._timeouts.command_seconds)
-            return Unreachable(f"{where} did not answer within {seconds:g} s")
+            return TimedOut(f"{where} did not answer within {seconds:g} s")
         if isinstance(error, redis.InvalidResponse):
             return NotOurs(f"{where} is no Redis server: {error}; stop what listens there")
         if isinstance(error, redis.AuthenticationError | redis.ResponseError) and "max number of clients" not in str(error):
@@ -243,7 +162,7 @@ class Link:
                 "users were changed",
                 Remedy.UP(self._stack, first="compare with `docker ps`"),
             )
-        return _connection_problem(where, self.node.container, str(error))
+        return _connection_problem(where, self.node.container, error)
 
 
 def link_age(replica: Link) -> int | None:
@@ -257,15 +176,17 @@ def title_of(link: Link) -> str:
     return str(pairs(link.ask("CONFIG", "GET", IDENTITY_PARAMETER)).get(IDENTITY_PARAMETER, ""))
 
 
-def _connection_problem(where: str, container: str, error: str) -> ToolkitError:
+def _connection_problem(where: str, container: str, failure: Exception) -> ToolkitError:
+    error = str(failure)
     if "CERTIFICATE_VERIFY_FAILED" in error:
         reason = error.partition("certificate verify failed: ")[2].partition(" (_ssl")[0]
         return NotOurs(f"{where} has no valid certificate: {reason or error}; another server answers there, or it has expired")
     if "refused" in error:
         return Unreachable(f"nothing listens for {where}; container {container} runs no server")
     if "closed" in error or "reset" in error:
-        return Unreachable(f"{where} closed the connection; the server in {container} is not running")
-    return Unreachable(f"{where} is not reachable: {error}")
+        return Dropped(f"{where} closed the connection; the server in {container} is not running")
+    kind = Dropped if is_drop(failure) else Unreachable
+    return kind(f"{where} is not reachable: {error}")
 
 
 class Fleet:
@@ -293,7 +214,7 @@ class Fleet:
         for name, job in jobs.items():
             if not job.done():
                 job.cancel()
-                outcomes[name] = Unreachable(f"{name} did not answer within {seconds:g} s")
+                outcomes[name] = TimedOut(f"{name} did not answer within {seconds:g} s")
                 continue
             try:
                 outcomes[name] = job.result()

@@ -10,8 +10,9 @@ from typing import Any
 
 from redis.crc import key_slot
 
-from topologies.servers.key_connection import KeyLink, RawCommand, worked
+from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.replies import databases_with_keys, info_fields, ranges_of
+from topologies.servers.server_connection import worked
 
 COUNTED_SLOTS = 1024
 """Slots counted per script call, which blocks the server for about a millisecond."""

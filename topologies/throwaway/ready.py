@@ -3,7 +3,8 @@
 from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.observation import Observation
 from topologies.operations.converge.converge import converge
-from topologies.servers.node_connections import Command, Fleet, Link, Refused
+from topologies.servers.node_connections import Command, Fleet, Link
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 from topologies.util.waiting import retry
 
@@ -29,7 +30,7 @@ def flush(fleet: Fleet, observation: Observation, *more: Command) -> None:
     def write(link: Link) -> None:
         link.ensure_ours()
         wanted = replicas[link.node.name]
-        *replies, confirmed = link.ask_all([("FLUSHALL",), *more, ("WAIT", wanted, REPLICATION_MS)])
+        *replies, confirmed = link.try_all([("FLUSHALL",), *more, ("WAIT", wanted, REPLICATION_MS)])
         if refusal := next((reply for reply in (*replies, confirmed) if isinstance(reply, Refused)), None):
             raise CheckFailed(f"{link.node.name} refuses a write: {refusal}")
         if int(str(confirmed)) < wanted:

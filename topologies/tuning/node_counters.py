@@ -9,8 +9,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from topologies.errors import Undetermined
-from topologies.servers.node_connections import Link, Refused
+from topologies.servers.node_connections import Link
 from topologies.servers.replies import DataRole, Reply, info_fields, items, pairs, text
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules.known import module_versions
 from topologies.tuning.key_groups import readable
 from topologies.tuning.samples import Buckets, CommandUse, NodeUse, SlowCall
@@ -40,7 +41,7 @@ class Reading:
 
 def read(link: Link) -> Reading:
     """The statistics of a node now."""
-    info, latency, slow = link.ask_all([["INFO", *INFO_SECTIONS], ["LATENCY", "HISTOGRAM"], ["SLOWLOG", "GET", SLOW_CALLS]])
+    info, latency, slow = link.try_all([["INFO", *INFO_SECTIONS], ["LATENCY", "HISTOGRAM"], ["SLOWLOG", "GET", SLOW_CALLS]])
     for reply in (info, latency, slow):
         if isinstance(reply, Refused):
             raise reply

@@ -6,8 +6,9 @@ Only `admin` may ask for it.
 from collections.abc import Mapping
 
 from topologies.errors import ToolkitError
-from topologies.servers.node_connections import Link, Refused
+from topologies.servers.node_connections import Link
 from topologies.servers.replies import items, pairs, text
+from topologies.servers.server_connection import Refused
 from topologies.tuning.key_groups import readable
 from topologies.tuning.samples import HotSlot
 

@@ -12,8 +12,9 @@ from docker.errors import NotFound
 from testinfra.host import Host
 
 from topologies.errors import ToolkitError, Unreachable
-from topologies.servers.node_connections import Link, Refused
+from topologies.servers.node_connections import Link
 from topologies.servers.replies import Reply, info_fields, items, pairs, text
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.verify.container_shell import ContainerShell
 

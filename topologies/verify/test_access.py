@@ -12,9 +12,10 @@ import redis
 
 from topologies.security.acl_rules import SLOT_MIGRATION
 from topologies.servers.connect import open_client
-from topologies.servers.node_connections import Refused, endpoint
+from topologies.servers.node_connections import endpoint
 from topologies.servers.probe_login import accepts_login
 from topologies.servers.replies import items, pairs
+from topologies.servers.server_connection import Refused
 from topologies.verify.subject import Subject
 
 KEY = "verify:key"

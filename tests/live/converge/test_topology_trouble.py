@@ -34,8 +34,9 @@ from topologies.operations.converge.leaving_nodes import Change
 from topologies.operations.reshard.journal import Journal
 from topologies.operations.reshard.lease import KEY
 from topologies.servers.application_client import application_client
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import text
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 
 pytestmark = [pytest.mark.live, pytest.mark.full, pytest.mark.separate(seconds=100)]

@@ -11,13 +11,13 @@ from tests.live.bare_cluster import PURPOSE, bare_cluster
 from tests.live.data.every_write import read_contents
 from tests.live.harness import ROOT, build_image, engine, fresh_name
 from tests.live.plain_source import PlainSource
-from topologies.data.scratch_server import ScratchConnection
 from topologies.docker.containers import owned_objects
 from topologies.migration.relay import TO_STACK, remove_relays, start_relays
 from topologies.migration.source import Source, SourceAddress, find_source
 from topologies.migration.source_flows import Flows
 from topologies.migration.source_server import Login, binary_connection
 from topologies.migration.target import Target, stack_as_source
+from topologies.servers.server_connection import BinaryConnection
 from topologies.stack.inventory import Access, Engine
 
 MODULE = "/opt/tally.so"
@@ -59,9 +59,9 @@ def as_source(server: PlainSource) -> Source:
 
 
 @contextmanager
-def connected(source: Source) -> Iterator[list[ScratchConnection]]:
+def connected(source: Source) -> Iterator[list[BinaryConnection]]:
     with ExitStack() as stack:
-        yield [stack.enter_context(closing(binary_connection(server, source.login))) for server in source.primaries]
+        yield [stack.enter_context(binary_connection(server, source.login)) for server in source.primaries]
 
 
 def contents_of(servers: Source | Access) -> dict:

@@ -2,8 +2,7 @@
 
 from typing import Any
 
-from topologies.data.scratch_server import ScratchConnection
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import BinaryConnection, Refused
 
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 1 end)"
 ON_DATABASES = """
@@ -55,13 +54,13 @@ NOT_IN_THE_DIGEST = ("XCFGSET", "XIDMPRECORD")
 CHANGES_BY_ITSELF = (b"seen-time", b"active-time", b"radix-tree-keys", b"radix-tree-nodes", b"iids-added", b"iids-duplicates")
 
 
-def write_commands(server: ScratchConnection) -> set[str]:
+def write_commands(server: BinaryConnection) -> set[str]:
     """The write commands that a server lists."""
     entries = server.ask("COMMAND", "INFO", *server.ask("COMMAND", "LIST"))
     return {entry[0].decode().lower() for entry in entries if b"write" in entry[2]}
 
 
-def succeeded_commands(server: ScratchConnection) -> set[str]:
+def succeeded_commands(server: BinaryConnection) -> set[str]:
     """The commands that have run without an error, by the server's own count."""
     found = set()
     for line in server.ask("INFO", "commandstats").decode().splitlines()[1:]:
@@ -71,7 +70,7 @@ def succeeded_commands(server: ScratchConnection) -> set[str]:
     return found
 
 
-def run_writes(server: ScratchConnection, script: str, away: str, after_each=lambda _: None) -> None:
+def run_writes(server: BinaryConnection, script: str, away: str, after_each=lambda _: None) -> None:
     """Run the commands that the server knows. `away` is a server to which MIGRATE may send a key."""
     known = {name.decode().upper() for name in server.ask("COMMAND", "LIST")}
     dump = server.ask_all([("RPUSH", "dumped", 1, 2), ("DUMP", "dumped"), ("DEL", "dumped")])[1]
@@ -91,7 +90,7 @@ def run_writes(server: ScratchConnection, script: str, away: str, after_each=lam
                     after_each(words)
 
 
-def read_contents(*servers: ScratchConnection) -> dict[Any, Any]:
+def read_contents(*servers: BinaryConnection) -> dict[Any, Any]:
     """Database 0 of these servers, and the function libraries of the first."""
     found: dict[Any, Any] = {"functions": sorted(library[1] for library in servers[0].ask("FUNCTION", "LIST"))}
     for server in servers:
@@ -103,7 +102,7 @@ def read_contents(*servers: ScratchConnection) -> dict[Any, Any]:
     return found
 
 
-def read_value(server: ScratchConnection, key: bytes) -> Any:
+def read_value(server: BinaryConnection, key: bytes) -> Any:
     def ask(name, *arguments):
         return server.ask(name, key, *arguments)
 

@@ -18,7 +18,8 @@ from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import ExitCode
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet
+from topologies.servers.server_connection import Refused
 
 REDIS, VALKEY = {"name": "redis", "version": "8.8"}, {"name": "valkey", "version": "9.1"}
 ENGINES = pytest.mark.parametrize(
@@ -51,7 +52,7 @@ def cut_off(outages: Outages, name: str, *peers: str):
 
 def send(outages: Outages, commands) -> list:
     with Fleet(outages.access) as fleet:
-        return fleet.links[outages.primaries()[0]].ask_all(list(commands))
+        return fleet.links[outages.primaries()[0]].try_all(list(commands))
 
 
 @ENGINES
@@ -83,7 +84,7 @@ def test_a_switchover_lets_no_client_wait_for_a_silent_replica(topology, tmp_pat
                 while not is_done.wait(0.01):
                     began = time.monotonic()
                     with contextlib.suppress(Exception):  # a demotion ends the connection
-                        fleet.links["node-1"].ask_all([("INCR", "k")])
+                        fleet.links["node-1"].try_all([("INCR", "k")])
                     waits.append(time.monotonic() - began)
 
         (writer := threading.Thread(target=write)).start()

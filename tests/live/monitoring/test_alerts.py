@@ -21,7 +21,8 @@ from tests.live.monitored import SMALL, firing, query
 from tests.waiting import wait_until
 from topologies.drills.alerts import first_raised
 from topologies.monitoring.alerts import ALERTS
-from topologies.servers.node_connections import Link, Refused, endpoint
+from topologies.servers.node_connections import Link, endpoint
+from topologies.servers.server_connection import Refused
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Access, NodeEntry
 

@@ -111,7 +111,7 @@ def test_a_healthy_stack_is_watched_without_host_networking(stack: Stack) -> Non
 @pytest.mark.release
 def test_a_leak_of_connections_hides_no_alert(stack: Stack, link: Link, receiver: WebServer) -> None:
     """Scripts have also made the server stop counting errors by kind."""
-    link.ask_all([["EVAL", f"return redis.error_reply('E{number} x')", 0] for number in range(ERROR_KINDS)])
+    link.try_all([["EVAL", f"return redis.error_reply('E{number} x')", 0] for number in range(ERROR_KINDS)])
     link.ask("CONFIG", "SET", "maxclients", MAXCLIENTS)
     with leak(link, MAXCLIENTS - 5):
         await_alerts(receiver, "RedisConnectionsAlmostFull")
@@ -119,7 +119,7 @@ def test_a_leak_of_connections_hides_no_alert(stack: Stack, link: Link, receiver
         with leak(link, MAXCLIENTS):
             link.ask("CONFIG", "SET", "maxmemory", 1)
             hidden = "RedisConnectionsRejected", "RedisWritesRefused", "RedisMemoryAlmostFull"
-            await_alerts(receiver, *hidden, meanwhile=lambda: link.ask_all([["SET", "key", "value"]]))
+            await_alerts(receiver, *hidden, meanwhile=lambda: link.try_all([["SET", "key", "value"]]))
             assert query(f'redis_up{{stack="{stack.name}"}} == 0')
             assert not query(f'redis_errors_total{{stack="{stack.name}", err="OOM"}}')
             assert receiver.received(text="refused writes with OOM")

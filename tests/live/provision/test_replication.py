@@ -15,7 +15,8 @@ from tests.waiting import wait_until
 from topologies.errors import Unreachable
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.switchover import switchover
-from topologies.servers.node_connections import Link, Refused
+from topologies.servers.node_connections import Link
+from topologies.servers.server_connection import Refused
 
 
 @pytest.mark.full

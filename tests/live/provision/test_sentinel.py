@@ -16,8 +16,9 @@ from tests.live.lifecycle import UP_SECONDS, Lifecycle
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.errors import Unreachable
-from topologies.servers.node_connections import Link, Refused
+from topologies.servers.node_connections import Link
 from topologies.servers.replies import pairs
+from topologies.servers.server_connection import Refused
 
 
 @pytest.mark.full

@@ -32,8 +32,8 @@ from topologies.operations.reshard.lease import is_valid
 from topologies.plan import outputs
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Persistence, Replication, ServerInfo
+from topologies.servers.server_connection import Refused
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.fields.stack import Spec
 from topologies.stack.inventory import Inventory, NodeEntry

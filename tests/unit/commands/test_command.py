@@ -13,7 +13,7 @@ import typer
 from topologies.commands._command import DEBUG, JsonOption, StackOption, exit_code, print_json
 from topologies.errors import Busy, CheckFailed, ExitCode, InvalidInput, ToolkitError, Undetermined, Unreachable, UsageError
 from topologies.paths import PROJECT_FOLDER
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from topologies.data.copy.stream import CopyNotes, stream
 from topologies.data.copy.target_shards import TargetConnection, TargetMoved, TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 KEYS = [b"key:%d" % number for number in range(95)]
 STEP = 10
@@ -195,7 +195,7 @@ def test_a_large_key_goes_into_the_database_that_was_selected(monkeypatch: pytes
     target = TargetConnection.__new__(TargetConnection)
     target._waiting, target._database = 0, 0
     monkeypatch.setattr(target, "ask", lambda *command: sent.append(command))
-    monkeypatch.setattr(target, "ask_all", take)
+    monkeypatch.setattr(target, "try_all", take)
 
     class Scratch:
         def ask(self, command: str, *_: Any) -> Any:

@@ -7,7 +7,7 @@ import pytest
 
 from topologies.data.digest import NEVER, Digest, Part, boundaries_from, compare_until_certain
 from topologies.data.server_digest import TRIES, DigestReader
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 BOUNDARIES = boundaries_from(1_800_000_000_000)
 SUM = b"%040x" % 7

@@ -10,7 +10,7 @@ from topologies.data.digest import NEVER, Part
 from topologies.data.pipeline import Pipeline
 from topologies.data.short_strings import CHUNK_BYTES, Step
 from topologies.errors import Unreachable
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 
 def test_strings_are_summed_by_their_expiry():

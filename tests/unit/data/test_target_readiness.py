@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from topologies.data.copy.target_readiness import Disk, disk_problem, refusal_of
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 NEEDED = {"node-1": 60e6, "node-2": 60e6}
 
@@ -29,5 +29,5 @@ def test_the_same_device_on_another_host_is_another_disk():
     ],
 )
 def test_a_primary_of_a_cluster_that_is_down_refuses_keys_although_it_accepts_the_probe(state, reply, refusal):
-    link = SimpleNamespace(ask=lambda *_: f"cluster_state:{state}\r\n", ask_all=lambda _: [Refused(reply)])
+    link = SimpleNamespace(ask=lambda *_: f"cluster_state:{state}\r\n", try_all=lambda _: [Refused(reply)])
     assert refusal_of(link, is_cluster=True) == refusal

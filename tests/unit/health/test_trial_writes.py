@@ -7,7 +7,8 @@ from topologies.errors import Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.gather import try_writes
 from topologies.health.observing.facts import Facts
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials
 
 INVENTORY = inventory_of("replication")
@@ -26,12 +27,12 @@ ACCESS = Access(inventory=INVENTORY, credentials=Credentials.of({"admin": "secre
     ],
 )
 def test_a_stack_is_ok_only_if_its_primary_accepts_a_write(unanswered, reply, kinds, monkeypatch):
-    def ask_all(link, commands):
+    def try_all(link, commands):
         if commands[0][0] in unanswered:
             raise Unreachable(f"{link.node.name} did not answer")
         return [reply]
 
-    monkeypatch.setattr(Link, "ask_all", ask_all)
+    monkeypatch.setattr(Link, "try_all", try_all)
     seen = observed(INVENTORY, replicated(INVENTORY))
     with Fleet(ACCESS) as fleet:
         judged = diagnose(Facts(INVENTORY, seen, try_writes(fleet, seen)))

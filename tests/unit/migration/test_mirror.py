@@ -20,7 +20,7 @@ from topologies.migration.source_flows import Flows
 from topologies.migration.source_server import Login, SourceServer
 from topologies.migration.target import Target
 from topologies.servers.connect import open_client
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 
 class Server:
@@ -80,8 +80,8 @@ class Reported:
 
 
 def follow(monkeypatch: pytest.MonkeyPatch, source: Server, copy: Server, events: Reported) -> KeyFollower:
-    monkeypatch.setattr(mirror, "binary_client", lambda *_: None)
-    monkeypatch.setattr(mirror, "ScratchConnection", lambda *_: source)
+    monkeypatch.setattr(mirror, "binary_client", lambda *_: source)
+    monkeypatch.setattr(mirror, "binary_connection", lambda *_: source)
     monkeypatch.setattr(mirror, "Events", lambda _: events)
     place = SourceServer("10.0.0.5", 6379, databases=1)
     return KeyFollower(place, Login(), cast(Relay, SimpleNamespace(connect=lambda: copy)), knows_times=False)

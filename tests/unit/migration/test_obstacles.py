@@ -11,7 +11,7 @@ from topologies.migration import obstacles
 from topologies.migration.fitting_spec import fitting_spec
 from topologies.migration.obstacles import clock_problem, size_obstacles
 from topologies.migration.source_facts import SourceFacts, count_in_keyspace
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.spec.fields.stack import Spec
 
 FACTS = SourceFacts("standalone", "redis", "8.0.2", keys={0: 1}, data_bytes=1000)

@@ -9,7 +9,7 @@ from topologies.errors import CheckFailed, UsageError
 from topologies.migration import source
 from topologies.migration.source import Source, SourceAddress
 from topologies.migration.source_server import Login, SourceServer
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 
 @pytest.mark.parametrize(

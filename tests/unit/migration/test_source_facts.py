@@ -8,8 +8,8 @@ import pytest
 from topologies.migration import source_facts
 from topologies.migration.source import Source
 from topologies.migration.source_server import Login, SourceServer
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply
+from topologies.servers.server_connection import Refused
 
 
 def test_redis_5_tells_less_and_in_other_words(monkeypatch: pytest.MonkeyPatch) -> None:

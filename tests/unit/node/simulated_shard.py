@@ -12,8 +12,8 @@ from topologies.errors import CheckFailed, Undetermined, Unreachable
 from topologies.health.observing.observation import NodeState
 from topologies.operations import switchover
 from topologies.paths import NODE_SCRIPTS
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import role
+from topologies.servers.server_connection import Refused, TimedOut
 from topologies.stack.inventory import Access, Credentials
 from topologies.util import waiting
 
@@ -111,7 +111,7 @@ class Shard:
             left = (name for name in self._up() if name not in self.promoted)
             self._promote(max(left, key=lambda name: (name == self.preferred, self.replicas[name].offset)))
         if answer == NO_ANSWER:
-            raise Unreachable(f"{asked} did not answer within 2 s")
+            raise TimedOut(f"{asked} did not answer within 2 s")
         if answer != "OK":
             raise Refused(answer)
         return answer
@@ -184,7 +184,7 @@ def _as_lines(reply):
 def _link(shard, name):
     return SimpleNamespace(
         ask=lambda *command: shard.ask(name, *command),
-        ask_all=lambda commands: [shard.ask(name, *command) for command in commands],
+        try_all=lambda commands: [shard.ask(name, *command) for command in commands],
         ensure_ours=lambda: None,
     )
 

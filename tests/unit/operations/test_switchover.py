@@ -11,8 +11,8 @@ from topologies.commands._command import exit_code
 from topologies.errors import CheckFailed, ExitCode, InvalidInput, UsageError
 from topologies.health.observing.observation import NodeState, Observation
 from topologies.operations.switchover import Switch, Switched, _fail_over_without_primary, decide, describe, info_moment
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Replication
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials
 from topologies.stack.stack import Stack
 

@@ -15,7 +15,8 @@ from topologies.errors import NotOurs, ToolkitError, Unreachable
 from topologies.operations.converge.actions import Action, act
 from topologies.servers.application_client import mapped
 from topologies.servers.key_connection import KeyLink
-from topologies.servers.node_connections import Fleet, Link, Refused, endpoint, identity, identity_problem
+from topologies.servers.node_connections import Fleet, Link, endpoint, identity, identity_problem
+from topologies.servers.server_connection import Refused, TimedOut
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, Credentials, NodeEntry
 
@@ -143,7 +144,7 @@ def test_a_hung_server_is_given_up_in_the_stated_time() -> None:
         return b"+PONG\r\n"
 
     with serving(hang) as port:
-        with pytest.raises(Unreachable, match=r"did not answer within 0\.3 s"):
+        with pytest.raises(TimedOut, match=r"did not answer within 0\.3 s"):
             link_to(port, QUICK).ask("PING")
         release.set()
 
@@ -165,7 +166,7 @@ def test_something_else_than_redis_is_no_node() -> None:
 def test_one_refused_command_does_not_spoil_the_others() -> None:
     with serving(titled(OURS, [])) as port:
         link = link_to(port)
-        first, second, third = link.ask_all([["PING"], ["WRONG"], ["PING"]])
+        first, second, third = link.try_all([["PING"], ["WRONG"], ["PING"]])
         assert (first, third) == ("OK", "OK")
         assert isinstance(second, Refused)
         with pytest.raises(Refused, match="no such thing"):

@@ -7,7 +7,7 @@ import pytest
 
 from tests.unit.clock import FakeClock, StopAfter
 from topologies.servers.key_connection import KeyLink, RawCommand
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.tuning import key_sampler
 from topologies.tuning.key_sampler import KeySampler, longest_by_type
 from topologies.tuning.samples import Elements, ShardKeys

@@ -11,8 +11,9 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.health.observing.observation import cluster_view
 from topologies.operations.reshard.lease import LEASE, is_valid
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import Replication, ServerInfo, Slots, info_fields, module_names, server_info, text, uncovered
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Inventory, NodeEntry
 
 ANSWER_SECONDS = 5.0
@@ -59,7 +60,7 @@ def ask_nodes(fleet: Fleet, inventory: Inventory) -> dict[str, NodeReport | Tool
         commands: list[list[str]] = [["INFO"]]
         if inventory.topology == "cluster":
             commands += [["CLUSTER", "MYID"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"], LEASE]
-        replies = link.ask_all(commands)
+        replies = link.try_all(commands)
         lease = replies.pop() if inventory.topology == "cluster" else None  # refused by all but the node with its slot
         for reply in replies:
             if isinstance(reply, Refused):

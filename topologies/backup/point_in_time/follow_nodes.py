@@ -17,8 +17,9 @@ from topologies.backup.point_in_time.restore_plan import RoleRecord, format_seco
 from topologies.errors import Busy, ToolkitError, Unreachable
 from topologies.health.observing.observation import cluster_view
 from topologies.operations.reshard.lease import LEASE, is_valid
-from topologies.servers.node_connections import Fleet, Link, Refused, helper_endpoint
+from topologies.servers.node_connections import Fleet, Link, helper_endpoint
 from topologies.servers.replies import info_fields, text
+from topologies.servers.server_connection import Refused
 from topologies.spec.ports_and_subnets import FILES_OCTET
 from topologies.stack.inventory import Access, database_count
 
@@ -60,7 +61,7 @@ def ask(link: Link) -> NodeAnswer:
     if fields.get("cluster_enabled") != "1":
         is_standby = fields.get("replica_announced") == "0"
         return NodeAnswer(now, covered, RoleRecord(now, primary), history, is_rewriting, is_standby)
-    *answers, lease = link.ask_all([*cluster, LEASE])  # the lease is refused by all but the node with its slot
+    *answers, lease = link.try_all([*cluster, LEASE])  # the lease is refused by all but the node with its slot
     texts = []
     for answer in answers:
         if isinstance(answer, Refused):

@@ -47,8 +47,9 @@ from topologies.operations.reshard.journal import discard_restored
 from topologies.remedies import Remedy
 from topologies.servers.capacity import Capacity, read_capacity
 from topologies.servers.closed_for_restore import is_given_up
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields, text
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import RESTORE, UPDATE
 from topologies.stack.stack import locks_of

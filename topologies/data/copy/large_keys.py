@@ -5,9 +5,8 @@ from typing import Any
 
 from topologies.data.copy.large_streams import copy_stream
 from topologies.data.copy.target_shards import TargetConnection
-from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import CheckFailed
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import BinaryConnection, Refused
 
 STRING_BYTES = 1 << 20
 PART_BYTES = 1 << 20
@@ -31,7 +30,7 @@ SCANS: dict[str, tuple[str, str, Callable[[bytes, list[bytes]], WriteCommand]]] 
 """By type: the commands that count and read elements, and the one that writes what was read."""
 
 
-def copy_in_parts(session: ScratchConnection, target: TargetConnection, key: bytes, kind: str, expiry_ms: int) -> int:
+def copy_in_parts(session: BinaryConnection, target: TargetConnection, key: bytes, kind: str, expiry_ms: int) -> int:
     """Write a key to its target element by element; returns its bytes. What the target has under that name is removed first."""
     written = 0
 
@@ -54,7 +53,7 @@ def copy_in_parts(session: ScratchConnection, target: TargetConnection, key: byt
     return written
 
 
-def _copy_elements(session: ScratchConnection, write: Callable[..., None], key: bytes, kind: str) -> None:
+def _copy_elements(session: BinaryConnection, write: Callable[..., None], key: bytes, kind: str) -> None:
     if kind == "string":
         _copy_string(session, write, key)
     elif kind == "list":
@@ -65,19 +64,19 @@ def _copy_elements(session: ScratchConnection, write: Callable[..., None], key: 
         _copy_scanned(session, write, key, kind)
 
 
-def _copy_string(session: ScratchConnection, write: Callable[..., None], key: bytes) -> None:
+def _copy_string(session: BinaryConnection, write: Callable[..., None], key: bytes) -> None:
     for start in range(0, session.ask("STRLEN", key), STRING_BYTES):
         write(("APPEND", key, session.ask("GETRANGE", key, start, start + STRING_BYTES - 1)))
 
 
-def _copy_list(session: ScratchConnection, write: Callable[..., None], key: bytes) -> None:
+def _copy_list(session: BinaryConnection, write: Callable[..., None], key: bytes) -> None:
     length = session.ask("LLEN", key)
     step = _elements_per_part(session, key, length)
     for start in range(0, length, step):
         write(("RPUSH", key, *session.ask("LRANGE", key, start, start + step - 1)))
 
 
-def _copy_scanned(session: ScratchConnection, write: Callable[..., None], key: bytes, kind: str) -> None:
+def _copy_scanned(session: BinaryConnection, write: Callable[..., None], key: bytes, kind: str) -> None:
     count, scan, command = SCANS[kind]
     step = _elements_per_part(session, key, session.ask(count, key))
     cursor = b"0"
@@ -91,7 +90,7 @@ def _copy_scanned(session: ScratchConnection, write: Callable[..., None], key: b
             return
 
 
-def _field_expiries(session: ScratchConnection, key: bytes, names: list[bytes]) -> list[WriteCommand]:
+def _field_expiries(session: BinaryConnection, key: bytes, names: list[bytes]) -> list[WriteCommand]:
     """Commands that set the expiries of hash fields that were just copied; none where the engine has no such expiries.
 
     A field that has expired since it was read is removed again: it would stay for ever.
@@ -109,7 +108,7 @@ def _field_expiries(session: ScratchConnection, key: bytes, names: list[bytes]) 
     return commands
 
 
-def _elements_per_part(session: ScratchConnection, key: bytes, length: int) -> int:
+def _elements_per_part(session: BinaryConnection, key: bytes, length: int) -> int:
     """How many elements take about `PART_BYTES`."""
     size = session.ask("MEMORY", "USAGE", key, "SAMPLES", 20) or 1
     return max(1, min(MOST_ELEMENTS, PART_BYTES * length // size))

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from topologies.data.scratch_server import ScratchConnection
 from topologies.errors import Undetermined
+from topologies.servers.server_connection import BinaryConnection
 
 PENDING_AT_ONCE = 1000
 CLOCK_TRIES = 200
@@ -29,7 +29,7 @@ class PendingEntry:
     deliveries: int
 
 
-def copy_stream(session: ScratchConnection, write: Write, key: bytes, entries_per_part: int) -> None:
+def copy_stream(session: BinaryConnection, write: Write, key: bytes, entries_per_part: int) -> None:
     """Write a stream to its target, where there is no such key."""
     stream = _fields(session.ask("XINFO", "STREAM", key))
     groups = [_fields(flat) for flat in session.ask("XINFO", "GROUPS", key)]
@@ -53,7 +53,7 @@ def copy_stream(session: ScratchConnection, write: Write, key: bytes, entries_pe
     write(("XSETID", key, stream[b"last-generated-id"], *counters))
 
 
-def _copy_entries(session: ScratchConnection, write: Write, key: bytes, count: int, deleted: list[bytes]) -> None:
+def _copy_entries(session: BinaryConnection, write: Write, key: bytes, count: int, deleted: list[bytes]) -> None:
     """All entries in their order, with substitutes for those that were `deleted`."""
     position, done = b"-", 0
     while found := session.ask("XRANGE", key, position, "+", "COUNT", count):
@@ -65,7 +65,7 @@ def _copy_entries(session: ScratchConnection, write: Write, key: bytes, count: i
         write(*(("XADD", key, one, b"", b"") for one in deleted[start : start + PENDING_AT_ONCE]))
 
 
-def _deleted(session: ScratchConnection, key: bytes, group: bytes) -> Iterator[bytes]:
+def _deleted(session: BinaryConnection, key: bytes, group: bytes) -> Iterator[bytes]:
     """Ids that are pending and not in the stream any more."""
     for part in _pending(session, key, group):
         for one in part:
@@ -74,14 +74,14 @@ def _deleted(session: ScratchConnection, key: bytes, group: bytes) -> Iterator[b
         yield from (one.id for one, found in zip(part, present, strict=True) if not found)
 
 
-def _pending(session: ScratchConnection, key: bytes, group: bytes) -> Iterator[list[PendingEntry]]:
+def _pending(session: BinaryConnection, key: bytes, group: bytes) -> Iterator[list[PendingEntry]]:
     position = b"-"
     while rows := _pending_rows(session, key, group, position):
         yield rows
         position = b"(" + rows[-1].id
 
 
-def _pending_rows(session: ScratchConnection, key: bytes, group: bytes, position: bytes) -> list[PendingEntry]:
+def _pending_rows(session: BinaryConnection, key: bytes, group: bytes, position: bytes) -> list[PendingEntry]:
     """XPENDING tells how long ago an entry was delivered; the moment follows when the clock stood still meanwhile."""
     for _ in range(CLOCK_TRIES):
         before, rows, after = session.ask_all([("TIME",), ("XPENDING", key, group, position, "+", PENDING_AT_ONCE), ("TIME",)])

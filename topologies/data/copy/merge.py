@@ -23,7 +23,7 @@ from topologies.data.server_digest import DigestReader
 from topologies.errors import CheckFailed
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import RawCommand
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules import search, time_series
 from topologies.util.byte_sizes import format_bytes
 

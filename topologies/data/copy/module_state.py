@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 from topologies.data.copy.target_shards import TargetConnection
 from topologies.data.scratch_server import DUMP_SECONDS, NO_PRIMARY, ScratchServer, scratch_server
 from topologies.errors import CheckFailed, Unreachable
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules import search
 from topologies.spec.modules.search import Definitions
 from topologies.spec.search_module import search_notes

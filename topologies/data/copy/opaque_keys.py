@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.scratch_server import DUMP_SECONDS, ScratchConnection, ScratchServer, scratch_server
 from topologies.errors import CheckFailed
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.spec.modules import time_series
 from topologies.spec.modules.known import READ_TYPES
 from topologies.stack.inventory import Inventory

@@ -10,12 +10,13 @@ from redis.crc import key_slot
 from topologies.data.copy.target_shards import TargetShards
 from topologies.data.scratch_server import ScratchConnection
 from topologies.servers.replies import data_memory_bytes, databases_with_keys, info_fields, keys_by_database
+from topologies.servers.server_connection import BinaryConnection
 
 MEASURE = (Path(__file__).parent / "measure.lua").read_bytes()
 SCAN_COUNT = 2000
 
 
-def server_fields(session: ScratchConnection) -> dict[str, str]:
+def server_fields(session: BinaryConnection) -> dict[str, str]:
     """The fields of INFO of a scratch server."""
     return info_fields(bytes(session.ask("INFO")).decode(errors="replace"))
 
@@ -81,7 +82,7 @@ def memory_by_target(session: ScratchConnection, shards: TargetShards) -> dict[s
     return {name: size * max(1.0, total / measured) for name, size in found.items()} if measured else {}
 
 
-def read_libraries(session: ScratchConnection) -> list[tuple[bytes, bytes, frozenset[bytes]]]:
+def read_libraries(session: BinaryConnection) -> list[tuple[bytes, bytes, frozenset[bytes]]]:
     """Name, code and functions of each function library."""
     libraries = [_pairs(flat) for flat in session.ask("FUNCTION", "LIST", "WITHCODE")]
     return [

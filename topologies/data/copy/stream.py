@@ -15,7 +15,7 @@ from topologies.data.copy.large_keys import copy_in_parts
 from topologies.data.copy.snapshot_requirements import used_databases
 from topologies.data.copy.target_shards import TargetConnection, TargetShards
 from topologies.data.scratch_server import ScratchConnection
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 READ_BYTES = 1 << 20
 SCAN_COUNT = 2000

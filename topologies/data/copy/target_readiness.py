@@ -11,8 +11,9 @@ from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import CheckFailed
 from topologies.health.observing.observation import observe_stack
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.waiting import Wait
@@ -50,7 +51,7 @@ def refusal_of(link: Link, is_cluster: bool) -> str:
     """Why a primary would refuse a key, or nothing. A cluster that is down still accepts the probe, which has no key."""
     if is_cluster and info_fields(str(link.ask("CLUSTER", "INFO")))["cluster_state"] != "ok":
         return "it reports cluster_state:fail"
-    (reply,) = link.ask_all([WRITE_PROBE])
+    (reply,) = link.try_all([WRITE_PROBE])
     return str(reply) if isinstance(reply, Refused) and PROBE_ACCEPTED not in str(reply) else ""
 
 

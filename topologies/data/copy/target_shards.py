@@ -15,8 +15,9 @@ from topologies.health.observing.slots import cluster_slots, require_all_slots
 from topologies.remedies import Remedy
 from topologies.servers.capacity import more_memory
 from topologies.servers.key_connection import KeyLink, RawCommand
-from topologies.servers.node_connections import Fleet, Refused
+from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import info_fields
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, NodeEntry
 
 PRIMARY_CHANGED = (

@@ -36,7 +36,7 @@ def blocked_nodes(observation: Observation, inventory: Inventory) -> Iterator[Bl
             command = "FUNCTION" if "FUNCTION KILL" in error else "SCRIPT"
             yield BlockedNode(node.name, obstacle, f"{node.name} is blocked by a script that does not end", command)
             continue
-        is_crowded = obstacle is Obstacle.MAXCLIENTS or drops_connections(endpoint(node), error)
+        is_crowded = obstacle is Obstacle.MAXCLIENTS or (state.was_dropped and drops_connections(endpoint(node)))
         if is_crowded and ((clients := _clients(node, inventory)) or obstacle):
             yield BlockedNode(node.name, Obstacle.MAXCLIENTS, _crowded(node, inventory, clients))
 

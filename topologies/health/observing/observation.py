@@ -13,7 +13,7 @@ from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY
 from topologies.remedies import Message, Remedy, advised, as_message, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
-from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity_problem
+from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, identity_problem
 from topologies.servers.replies import (
     NEVER_SYNCHRONISED,
     ClusterNode,
@@ -32,6 +32,7 @@ from topologies.servers.replies import (
     server_info,
     text,
 )
+from topologies.servers.server_connection import Dropped, Refused, worked
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS, Timeouts
 from topologies.servers.tls_handshake import ServedCertificate
 from topologies.stack.inventory import Access, Inventory, NodeEntry, Topology
@@ -129,11 +130,13 @@ class NodeState:
     digest of its code. `closed_for`: the backup of an unfinished restore, which locks applications out. `forgets_at_stop`:
     persistence is off. `certificate`: the one it serves; None without TLS. `withholds_copies`: a cluster node that started
     without slots begins no full sync (topologies/node/blank_member.sh). `volume` is None unless `with_volumes` has read it.
+    `was_dropped`: the connection was accepted, and then ended.
     """
 
     name: str
     problem: str | None = None
     foreign: bool = False
+    was_dropped: bool = False
     unconfirmed: bool = False
     unpromotable: bool = False
     closed_for: str | None = None
@@ -309,7 +312,12 @@ def observe_fleet(fleet: Fleet, inventory: Inventory, seconds: float = OBSERVE_S
 
 def _state(node: NodeEntry, answer: NodeState | ToolkitError) -> NodeState:
     if isinstance(answer, ToolkitError):
-        return NodeState(node.name, problem=as_message(answer).reason, foreign=isinstance(answer, NotOurs))
+        return NodeState(
+            node.name,
+            problem=as_message(answer).reason,
+            foreign=isinstance(answer, NotOurs),
+            was_dropped=isinstance(answer, Dropped),
+        )
     return answer
 
 
@@ -331,8 +339,8 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
         commands += [["CLUSTER", "MYID"], ["CLUSTER", "NODES"], ["CLUSTER", "INFO"]]
     if inventory.topology == "sentinel":
         commands[0] += [PRIORITY]
-    config, info, *cluster = link.ask_all(commands)
-    parameters = pairs(_value(config))
+    config, info, *cluster = link.try_all(commands)
+    parameters = pairs(worked(config))
     title = str(parameters.get(IDENTITY_PARAMETER, ""))
     problem = identity_problem(inventory.stack, link.node, title)
     if problem:
@@ -340,10 +348,10 @@ def _ask_node(link: Link, inventory: Inventory) -> NodeState:
     view = None
     if cluster and not any(isinstance(part, Refused) for part in cluster):  # refused while it loads its data
         timeout_ms = int(str(parameters.get(NODE_TIMEOUT, "0")))
-        my_id, nodes, state = (text(_value(part)) for part in cluster)
+        my_id, nodes, state = (text(worked(part)) for part in cluster)
         view = cluster_view(my_id, nodes, state, timeout_ms)
     unconfirmed = str(parameters.get(MIN_REPLICAS, "")) == str(NOBODY_HAS)
-    server = _without_false_standby(server_info(text(_value(info))), str(parameters.get("masteruser", "")))
+    server = _without_false_standby(server_info(text(worked(info))), str(parameters.get("masteruser", "")))
     libraries = _ask_libraries(link) if inventory.topology == "cluster" and server.function_libraries else {}
     return NodeState(
         link.node.name,
@@ -380,7 +388,7 @@ def cluster_view(my_id: str, nodes: str, info: str, node_timeout_ms: int = 0) ->
 
 
 def _ask_sentinel(link: Link, service: str) -> SentinelView:
-    my_id, watched, replicas, peers, quorum = link.ask_all(
+    my_id, watched, replicas, peers, quorum = link.try_all(
         [
             ["SENTINEL", "MYID"],
             ["SENTINEL", "MASTERS"],
@@ -389,9 +397,9 @@ def _ask_sentinel(link: Link, service: str) -> SentinelView:
             ["SENTINEL", "CKQUORUM", service],
         ]
     )
-    entries = [sentinel_entry(entry) for entry in items(_value(watched))]
+    entries = [sentinel_entry(entry) for entry in items(worked(watched))]
     return SentinelView(
-        my_id=text(_value(my_id)),
+        my_id=text(worked(my_id)),
         watched=next((entry for entry in entries if entry.fields.get("name") == service), None),
         replicas=_entries(replicas),
         peers=_entries(peers),
@@ -403,9 +411,3 @@ def _ask_sentinel(link: Link, service: str) -> SentinelView:
 def _entries(reply: Reply | Refused) -> tuple[SentinelEntry, ...]:
     """A list of entries; a sentinel that does not know the service refuses, which means an empty list."""
     return () if isinstance(reply, Refused) else tuple(sentinel_entry(entry) for entry in items(reply))
-
-
-def _value(reply: Reply | Refused) -> Reply:
-    if isinstance(reply, Refused):
-        raise reply
-    return reply

@@ -1,6 +1,5 @@
 """Why a server that runs does not serve a client. Such a server looks dead, and what helps against a dead one does not help."""
 
-import re
 from enum import StrEnum
 
 from topologies.servers.connect import open_socket
@@ -30,14 +29,12 @@ def obstacle_in(error: str) -> Obstacle | None:
     return next((obstacle for sign, obstacle in SIGNS.items() if sign in error), None)
 
 
-def drops_connections(address: tuple[str, int], error: str) -> bool:
-    """Whether a connection that failed with `error` was accepted, and ended whatever the client said. It tries once more.
+def drops_connections(address: tuple[str, int]) -> bool:
+    """Whether a new connection is accepted, and ended before the client has said anything.
 
     A server with `maxclients` connections does that, and cannot say why before a TLS handshake. So does Docker's proxy for a
     server that is starting.
     """
-    if not re.search("closed|reset|EOF|Broken pipe", error):
-        return False
     try:
         with open_socket(address, ROLE_WATCHER_TIMEOUTS) as opened:
             return opened.recv(1) in (b"", b"-")

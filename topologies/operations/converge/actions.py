@@ -8,7 +8,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from topologies.errors import ToolkitError
-from topologies.servers.node_connections import Command, Fleet, Link, Refused
+from topologies.servers.node_connections import Command, Fleet, Link
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Credentials
 
 
@@ -84,7 +85,7 @@ def act(fleet: Fleet, actions: Iterable[Action], credentials: Credentials) -> li
     def send(link: Link) -> list[str]:
         link.ensure_ours()
         commands = per_node[link.node.name]
-        replies = link.ask_all(commands)
+        replies = link.try_all(commands)
         return [
             f"{link.node.name} refused {' '.join(str(word) for word in command[:3])}: {reply}"
             for command, reply in zip(commands, replies, strict=True)

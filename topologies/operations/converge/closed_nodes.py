@@ -22,7 +22,7 @@ from topologies.health.observing.parameters import declared_limits
 from topologies.plan.nodes import LABEL_PREFIX
 from topologies.servers.closed_for_restore import CHECK, FILE, is_for_migration, is_given_up, with_closed_for
 from topologies.servers.declared_users import user_changes, users_for
-from topologies.servers.node_connections import IDENTITY_PARAMETER, Command, Fleet, Link, Refused, title_of
+from topologies.servers.node_connections import IDENTITY_PARAMETER, Command, Fleet, Link, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
 
@@ -128,8 +128,7 @@ def prepared_mark(access: Access, nodes: Collection[NodeEntry], backup: str | No
         commands = _on_each(fleet, lambda link: _marking(link, access, backup), backup)
 
         def send(link: Link) -> None:
-            if refusal := next((one for one in link.ask_all(commands[link.node.name]) if isinstance(one, Refused)), None):
-                raise refusal
+            link.ask_all(commands[link.node.name])
 
         def mark() -> None:
             _on_each(fleet, send, backup)

@@ -9,11 +9,12 @@ from topologies.docker.containers.container_comparison import declared_container
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.containers.revival import Attachment, networks_of, revive
 from topologies.docker.engine.stack_engines import StackEngines
-from topologies.errors import CheckFailed, Unreachable
+from topologies.errors import CheckFailed
 from topologies.operations.converge.restart_order import accepts_loss
 from topologies.operations.converge.wait_until_settled import await_settled
 from topologies.remedies import Remedy, joined
-from topologies.servers.node_connections import Fleet, LoginRefused, Refused
+from topologies.servers.node_connections import Fleet, LoginRefused
+from topologies.servers.server_connection import Refused, TimedOut
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.byte_sizes import MIB
 from topologies.util.progress import Report
@@ -72,7 +73,7 @@ def regain_control(access: Access, report: Report) -> None:
     with Fleet(access) as fleet:
         answers = fleet.each(lambda link: link.ask("ACL", "USERS"))
         locked = {name for name, answer in answers.items() if _is_lockout(answer)}
-        hung = {name for name, answer in answers.items() if isinstance(answer, Unreachable) and "did not answer" in str(answer)}
+        hung = {name for name, answer in answers.items() if isinstance(answer, TimedOut)}
         for node, _api, found in _own_containers(inventory) if locked or hung else ():
             if not _serves_declared_ports(inventory, node, found):
                 continue

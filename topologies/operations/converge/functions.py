@@ -4,7 +4,8 @@ from typing import Any
 
 from topologies.health.diagnosing.functions import LibraryDifference, library_differences
 from topologies.health.observing.observation import Observation
-from topologies.servers.key_connection import KeyLink, worked
+from topologies.servers.key_connection import KeyLink
+from topologies.servers.server_connection import worked
 from topologies.stack.inventory import Access
 from topologies.util.progress import Report
 

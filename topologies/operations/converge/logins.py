@@ -4,8 +4,9 @@ from topologies.docker.containers.node_containers import DATA, Containers
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.parameters import connection_parameters, differing, live_values
 from topologies.servers import declared_users
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import items, pairs
+from topologies.servers.server_connection import Refused
 from topologies.spec.user_names import DEFAULT_USER
 from topologies.stack.inventory import Access
 from topologies.util.progress import Report

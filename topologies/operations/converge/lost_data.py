@@ -11,7 +11,6 @@ from topologies.health.observing.shards import LiveShard
 from topologies.health.observing.slots import cluster_slots
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.standby.site import other_site
-from topologies.servers.key_connection import worked
 from topologies.servers.node_connections import Command, Fleet
 from topologies.servers.replies import Slots, format_slots, ranges_of, slot_total, slots_in
 from topologies.spec.checks.standby import can_be_site
@@ -79,8 +78,7 @@ def place_blank_nodes(access: Access, report: Report, former: Sequence[Slots] = 
         cluster = cluster_slots(observation, inventory)
         for name, slots in new_owners(cluster.unserved, lost, former).items():
             fleet.links[name].ensure_ours()
-            for reply in fleet.links[name].ask_all(claim(slots, cluster.views[name])):
-                worked(reply)
+            fleet.links[name].ask_all(claim(slots, cluster.views[name]))
             report(f"{name} gets the lost slots {format_slots(slots)}")
         reach_shape(fleet, access, report)
 

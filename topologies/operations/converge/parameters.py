@@ -14,7 +14,8 @@ from topologies.health.observing.parameters import differing, expected_parameter
 from topologies.operations.converge.append_only_file import APPEND_ONLY, switch_append_only
 from topologies.operations.converge.restart import restart_in_place
 from topologies.servers.capacity import TOLERANCE
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory, NodeEntry, database_limit
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report

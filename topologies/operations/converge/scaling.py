@@ -46,8 +46,9 @@ from topologies.operations.reshard.proposal import Proposal, Unfinished, propose
 from topologies.operations.switchover import switchover
 from topologies.remedies import Remedy
 from topologies.servers.hidden_keys import await_trim
-from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, Refused, identity
+from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
+from topologies.servers.server_connection import Refused
 from topologies.servers.timeouts import LEAVING_TIMEOUTS
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
@@ -323,7 +324,7 @@ def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
     for node in leaving:
         link = fleet.links[node.name]
         link.ensure_ours()
-        link.ask_all([("ACL", "SETUSER", "sentinel", "off"), ("CLIENT", "KILL", "USER", "sentinel")])
+        link.try_all([("ACL", "SETUSER", "sentinel", "off"), ("CLIENT", "KILL", "USER", "sentinel")])
         if role(link.ask("ROLE")).role == "primary":
             raise CheckFailed(f"{node.name} was to leave and became primary; {AGAIN}")
         link.ask("CONFIG", "SET", "replica-announced", "yes")  # on a standby, this ends topologies/node/standby.sh

@@ -16,8 +16,9 @@ from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.method import Method
 from topologies.operations.reshard.slot_plan import NOTHING, Move
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import Command, Fleet, Refused
+from topologies.servers.node_connections import Command, Fleet
 from topologies.servers.replies import items, pairs, text
+from topologies.servers.server_connection import Refused
 from topologies.servers.slot_keys import Size
 from topologies.util.waiting import Wait
 
@@ -97,7 +98,7 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
     guard = [("CONFIG", "SET", *setting) for setting in EXIT_AT_REFUSAL.items() if method == "redis"]
     for node, command in commands:
         fleet.links[node].ensure_ours()
-        if refusals := [reply for reply in fleet.links[node].ask_all([*guard, command]) if isinstance(reply, Refused)]:
+        if refusals := [reply for reply in fleet.links[node].try_all([*guard, command]) if isinstance(reply, Refused)]:
             raise Unreachable(f"{node} did not start to move slots: {refusals[0]}")
     nodes = sorted(_nodes(moves) if method == "redis" else {node for node, _ in commands})
     ended = wait_until_idle(fleet, method, nodes, keep_lock)
@@ -133,7 +134,7 @@ def cancel(fleet: Fleet, method: Method, nodes: Iterable[str]) -> None:
     command = ("CLUSTER", "CANCELSLOTMIGRATIONS") if method == "valkey" else ("CLUSTER", "MIGRATION", "CANCEL", "ALL")
     for node in nodes:
         fleet.links[node].ensure_ours()
-        fleet.links[node].ask_all([command])
+        fleet.links[node].try_all([command])
 
 
 def _migrations(fleet: Fleet, method: Method, node: str) -> list[Migration]:

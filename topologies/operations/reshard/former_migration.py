@@ -9,7 +9,7 @@ import logging
 from collections.abc import Collection, Mapping
 
 from topologies.servers.key_connection import KeyLink
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 log = logging.getLogger(__name__)
 

@@ -24,8 +24,9 @@ from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.reshard.lease import KEY, is_valid
 from topologies.operations.reshard.slot_plan import Move
 from topologies.remedies import Remedy
-from topologies.servers.node_connections import Fleet, Link, Refused
+from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import Reply, Slots, items, ranges_of, slots_in, text
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.runs import is_dead, this_run
 from topologies.util import real_time as time
@@ -294,7 +295,7 @@ class Journal:
         for _ in range(REDIRECTS):
             link: Link = self._fleet.links[self._at]
             link.ensure_ours()
-            reply = link.ask_all([["ASKING"], command] if asking else [command])[-1]
+            reply = link.try_all([["ASKING"], command] if asking else [command])[-1]
             if not isinstance(reply, Refused):
                 return reply
             code, _, rest = str(reply).partition(" ")

@@ -38,9 +38,9 @@ from topologies.operations.reshard.throttle import ClientWaits, Limits, SourceTh
 from topologies.remedies import Remedy
 from topologies.servers.capacity import more_memory
 from topologies.servers.hidden_keys import count_hidden_keys
-from topologies.servers.key_connection import KeyLink, worked
-from topologies.servers.node_connections import Refused
+from topologies.servers.key_connection import KeyLink
 from topologies.servers.replies import cluster_nodes, info_fields
+from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import KeyBatch, LargeKey, Size, count_keys, list_keys
 from topologies.servers.timeouts import LARGE_KEY_TIMEOUTS, PROBE_TIMEOUTS, Timeouts
 from topologies.spec.modules.time_series import has_time_series

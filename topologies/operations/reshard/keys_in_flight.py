@@ -15,8 +15,8 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import MIN_REPLICAS
 from topologies.health.observing.slots import ClusterSlots
 from topologies.remedies import Advice, Remedy, advised
-from topologies.servers.key_connection import KeyLink, RawCommand, worked
-from topologies.servers.node_connections import Refused
+from topologies.servers.key_connection import KeyLink, RawCommand
+from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import KeyBatch
 from topologies.stack.inventory import Access
 from topologies.util.waiting import Wait

@@ -1,7 +1,7 @@
 """Whether somebody moves slots now: the lease in the journal (`journal.py`). Backup agents read it too, so this needs little."""
 
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply, info_fields, text
+from topologies.servers.server_connection import Refused
 
 KEY = "{redis-topologies}:reshard"
 LEASE = ["HGET", KEY, "until"]

@@ -6,8 +6,9 @@ from typing import Literal
 from topologies.errors import ToolkitError
 from topologies.health.observing.observation import MIN_REPLICAS
 from topologies.health.observing.slots import ClusterSlots
-from topologies.servers.node_connections import Command, Fleet, Refused
+from topologies.servers.node_connections import Command, Fleet
 from topologies.servers.replies import pairs
+from topologies.servers.server_connection import Refused
 from topologies.servers.slot_keys import Size
 
 Method = Literal["keys", "valkey", "redis"]
@@ -52,7 +53,7 @@ def supported_method(fleet: Fleet, cluster: ClusterSlots) -> Method:
         ("INFO", "modules"),
         *(("ACL", "DRYRUN", REPLICATION_USER, *command) for command in SENT_BY_VALKEY),
     )
-    answers = list(fleet.each(lambda link: link.ask_all(questions), cluster.primaries).values())
+    answers = list(fleet.each(lambda link: link.try_all(questions), cluster.primaries).values())
     if all(not isinstance(answer, ToolkitError) and _is_known(answer[0]) for answer in answers):
         allowed = all(not isinstance(answer, ToolkitError) and _allows_valkey(*answer[2:]) for answer in answers)
         return "valkey" if allowed else "keys"

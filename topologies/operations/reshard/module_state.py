@@ -39,7 +39,7 @@ def without_rule_dumps(access: Access) -> Iterator[str]:
 def _families(link: KeyLink) -> Iterator[time_series.Family]:
     for database in used_databases(link):
         link.select(database)
-        yield from time_series.all_families(link.ask, link.ask_all)
+        yield from time_series.all_families(link.ask, link.try_all)
 
 
 def index_problems(access: Access, moves: Collection[Move], joining: Collection[str] = ()) -> list[str]:

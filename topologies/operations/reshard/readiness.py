@@ -7,12 +7,13 @@ from collections.abc import Iterable
 
 from topologies.operations.reshard.slot_plan import Move
 from topologies.remedies import Remedy, advised
-from topologies.servers.node_connections import WRITE_NOTHING, Fleet, Refused
+from topologies.servers.node_connections import WRITE_NOTHING, Fleet
+from topologies.servers.server_connection import Refused
 
 
 def refusing_targets(fleet: Fleet, moves: Iterable[Move], stack: str) -> tuple[str, ...]:
     """One sentence for each target that refuses writes, with the way out. Raises Unreachable."""
-    answers = {name: fleet.links[name].ask_all([WRITE_NOTHING])[0] for name in sorted({m.target for m in moves})}
+    answers = {name: fleet.links[name].try_all([WRITE_NOTHING])[0] for name in sorted({m.target for m in moves})}
     return tuple(
         advised(
             f"{name} refuses writes ({str(answer).rstrip('.')})",

@@ -7,8 +7,9 @@ rewrites its cluster file in between. Commands that arrive on several connection
 from collections.abc import Sequence
 from contextlib import ExitStack
 
-from topologies.servers.key_connection import KeyLink, worked
+from topologies.servers.key_connection import KeyLink
 from topologies.servers.node_connections import Command
+from topologies.servers.server_connection import worked
 from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
 
@@ -30,7 +31,7 @@ class SlotLink(KeyLink):
         for link in links:
             link.ensure_ours()
         with ExitStack() as stack:
-            parts = [stack.enter_context(link.asking(commands[first :: len(links)])) for first, link in enumerate(links)]
+            parts = [stack.enter_context(link.trying(commands[first :: len(links)])) for first, link in enumerate(links)]
         for replies in parts:
             for reply in replies:
                 worked(reply)

@@ -19,9 +19,9 @@ from topologies.health.diagnosing.problem_types import shorten
 from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.slot_link import SlotLink
 from topologies.operations.reshard.slot_plan import Move
-from topologies.servers.key_connection import KeyLink, RawCommand, worked
-from topologies.servers.node_connections import Refused
+from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.replies import cluster_nodes, slots_in
+from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import count_keys
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural

@@ -10,11 +10,12 @@ from pathlib import Path
 
 import redis
 
-from topologies.errors import InvalidInput, Unreachable
+from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.remedies import Remedy
 from topologies.servers.connect import new_connection
 from topologies.servers.node_connections import endpoint
-from topologies.servers.replies import ServerInfo, info_fields, server_info
+from topologies.servers.replies import Reply, ServerInfo, info_fields, server_info
+from topologies.servers.server_connection import Refused, ServerConnection
 from topologies.servers.timeouts import DEFAULT_TIMEOUTS
 from topologies.spec.fields.standby import StandbyOf
 from topologies.stack.inventory import Access, Inventory
@@ -49,20 +50,11 @@ class Source:
 
     def ask(self, address: str, *command: str | int) -> str:
         """Raises InvalidInput for a wrong password or CA, and Unreachable."""
-        host, _, port = address.partition(":")
-        where = f"{address} of the source {self.name}"
-        connection = new_connection((host, int(port)), "backup", self.password, DEFAULT_TIMEOUTS, True, self.ca)
-        try:
-            connection.send_command(*command)
-            return str(connection.read_response())
-        except redis.AuthenticationError:
-            raise InvalidInput(f"{where} refuses user backup: the password is wrong, or it is no data node") from None
-        except redis.RedisError as error:
-            if "CERTIFICATE_VERIFY_FAILED" in str(error):
-                raise InvalidInput(f"{where} has no valid certificate: the CA or the address is wrong. {error}") from None
-            raise Unreachable(f"{where} does not answer over TLS: {error}") from None
-        finally:
-            connection.disconnect()
+        with _SiteConnection(self, address) as connection:
+            try:
+                return str(connection.ask(*command))
+            except Refused as error:
+                raise Unreachable(f"{address} of the source {self.name} refuses {command[0]}: {error}") from None
 
     def info(self, address: str) -> ServerInfo:
         answer = self.ask(address, "INFO")
@@ -85,6 +77,20 @@ class Source:
             )
         reason = next(map(str, silent.values()), "all its addresses lead to replicas")
         raise Unreachable(f"the source {self.name} has no primary that answers: {reason}")
+
+
+class _SiteConnection(ServerConnection[Reply]):
+    def __init__(self, source: Source, address: str) -> None:
+        host, _, port = address.partition(":")
+        connection = new_connection((host, int(port)), "backup", source.password, DEFAULT_TIMEOUTS, decode=True, ca=source.ca)
+        super().__init__(f"{address} of the source {source.name}", connection)
+
+    def _explain(self, error: Exception) -> ToolkitError:
+        if isinstance(error, redis.AuthenticationError):
+            return InvalidInput(f"{self._name} refuses user backup: the password is wrong, or it is no data node")
+        if "CERTIFICATE_VERIFY_FAILED" in str(error):
+            return InvalidInput(f"{self._name} has no valid certificate: the CA or the address is wrong. {error}")
+        return Unreachable(f"{self._name} does not answer over TLS: {error}")
 
 
 def read_source(declared: StandbyOf, folder: Path) -> Source:

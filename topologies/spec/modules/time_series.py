@@ -60,12 +60,12 @@ def families_of(ask: Ask, keys: Sequence[bytes]) -> list[Family]:
     return list({family[0]: family for step in steps for family in ask("EVAL_RO", SCRIPT, 0, "families", *step)}.values())
 
 
-def all_families(ask: Ask, ask_all: Callable[[list[Any]], Sequence[Any]]) -> Iterator[Family]:
-    """The families in the selected database, without a script. `ask_all` may return errors among its replies."""
+def all_families(ask: Ask, try_all: Callable[[list[Any]], Sequence[Any]]) -> Iterator[Family]:
+    """The families in the selected database, without a script. `try_all` may return errors among its replies."""
     cursor = None
     while cursor != b"0":
         cursor, keys = ask("SCAN", cursor or 0, "COUNT", SCAN_COUNT, "TYPE", TYPE)
-        for key, info in zip(keys, ask_all([("TS.INFO", key) for key in keys]) if keys else (), strict=True):
+        for key, info in zip(keys, try_all([("TS.INFO", key) for key in keys]) if keys else (), strict=True):
             if isinstance(info, list) and (rules := Links.of(info).rules):
                 yield [key, *(rule[0] for rule in rules)]
 

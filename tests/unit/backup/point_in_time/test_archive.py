@@ -36,8 +36,8 @@ from topologies.backup.point_in_time.restore_plan import (
 )
 from topologies.data.file_formats import BadManifest, created_at, parse_manifest
 from topologies.errors import NotOurs, Unreachable
-from topologies.servers.node_connections import Refused
 from topologies.servers.replies import Reply, Slots
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials
 
 
@@ -421,7 +421,7 @@ def test_slots_that_servers_move_by_themselves_are_noticed(lease: Reply | Refuse
     """Nothing marks them as open; who moves them holds the lock of the journal."""
     link = Answering(cluster_enabled=1)
     answers = ["id", "id 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-16383", "cluster_state:ok", lease]
-    link.ask_all = lambda commands: answers[: len(commands)]  # type: ignore[attr-defined]
+    link.try_all = lambda commands: answers[: len(commands)]  # type: ignore[attr-defined]
     assert ask(link).look == RoleRecord(1000.5, True, ((0, 16383),), is_moving)  # type: ignore[arg-type]
 
 

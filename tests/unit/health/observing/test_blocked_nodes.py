@@ -27,7 +27,7 @@ DROPPED = "node-1 at 127.0.0.1:1 is not reachable: [SSL: UNEXPECTED_EOF_WHILE_RE
 
 
 def judged(inventory, error, others=()):
-    seen = observed(inventory, {**dict(others), "node-1": NodeState("node-1", problem=error)})
+    seen = observed(inventory, {**dict(others), "node-1": NodeState("node-1", problem=error, was_dropped=error == DROPPED)})
     return diagnose(Facts(inventory, seen, blocked=tuple(blocked_nodes.blocked_nodes(seen, inventory))))
 
 

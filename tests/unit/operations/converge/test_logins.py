@@ -9,7 +9,7 @@ from tests.unit.observations import inventory_of
 from topologies.errors import NotOurs, ToolkitError, Unreachable
 from topologies.operations.converge.logins import restore_logins_and_addresses, restore_users
 from topologies.servers import declared_users
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Credentials
 
 INVENTORY = inventory_of("replication")

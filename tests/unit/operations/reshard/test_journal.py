@@ -16,7 +16,7 @@ from topologies.operations.reshard import journal as module
 from topologies.operations.reshard.journal import LOCK, Journal, JournalEntry, discard_restored, no_moves
 from topologies.operations.reshard.lease import KEY
 from topologies.operations.reshard.slot_plan import Move
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import NodeEntry
 from topologies.stack.runs import Run, this_run
 
@@ -31,12 +31,12 @@ def test_the_journal_gives_back_what_was_written() -> None:
 def test_a_list_of_open_slots_is_never_overwritten_by_an_older_one_of_another_thread() -> None:
     written: list[list[Any]] = []
 
-    def ask_all(commands: list[tuple[Any, ...]]) -> list[str]:
+    def try_all(commands: list[tuple[Any, ...]]) -> list[str]:
         time.sleep(0.002 * (len(written) % 3))
         written.append(json.loads(commands[0][-1]))
         return ["written"]
 
-    link = SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all)
+    link = SimpleNamespace(ensure_ours=lambda: None, try_all=try_all)
     cluster = inventory_of("cluster", shards=3, replicas=0)
     fleet: Any = SimpleNamespace(links={node.name: link for node in cluster.data_nodes})
     journal = Journal(fleet, cluster)
@@ -55,11 +55,11 @@ def test_the_journal_is_never_asked_of_a_blank_primary_and_stays_where_it_was_wh
     asked: list[str] = []
 
     def link(name: str) -> Any:
-        def ask_all(_: object) -> list[Any]:
+        def try_all(_: object) -> list[Any]:
             asked.append(name)
             return [[]]
 
-        return SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all)
+        return SimpleNamespace(ensure_ours=lambda: None, try_all=try_all)
 
     cluster = inventory_of("cluster", shards=3, replicas=0)
     fleet: Any = SimpleNamespace(links={node.name: link(node.name) for node in cluster.data_nodes})
@@ -74,12 +74,12 @@ def test_a_restore_does_not_begin_while_slots_move_and_leaves_no_lock(monkeypatc
     answers: list[Any] = []
     asked: list[Any] = []
 
-    def ask_all(commands: list[tuple[Any, ...]]) -> list[Any]:
+    def try_all(commands: list[tuple[Any, ...]]) -> list[Any]:
         asked.append(commands[-1])
         return [answers.pop(0)]
 
     cluster = inventory_of("cluster", shards=3, replicas=0)
-    link = SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all)
+    link = SimpleNamespace(ensure_ours=lambda: None, try_all=try_all)
     fleet = SimpleNamespace(links={node.name: link for node in cluster.data_nodes})
     monkeypatch.setattr(module, "Fleet", lambda *_: nullcontext(fleet))
     monkeypatch.setattr(module, "observe_fleet", lambda *_: SimpleNamespace(nodes=()))
@@ -101,7 +101,7 @@ def test_a_journal_that_an_application_deleted_during_the_move_is_written_anew()
     """FLUSHDB is allowed to applications. Without the journal, nobody could go on after a kill of this process."""
     stored: dict[str, str] = {}
 
-    def ask_all(commands: list[tuple[Any, ...]]) -> list[Any]:
+    def try_all(commands: list[tuple[Any, ...]]) -> list[Any]:
         _, script, _, _, token, _, *words = commands[-1]
         if script == LOCK:
             stored["token"] = token
@@ -112,7 +112,7 @@ def test_a_journal_that_an_application_deleted_during_the_move_is_written_anew()
         return ["written"]
 
     cluster = inventory_of("cluster", shards=3, replicas=0)
-    links = {node.name: SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all) for node in cluster.data_nodes}
+    links = {node.name: SimpleNamespace(ensure_ours=lambda: None, try_all=try_all) for node in cluster.data_nodes}
     journal = Journal(cast(Any, SimpleNamespace(links=links)), cluster)
     journal.lock()
     entry = JournalEntry("me", "now", "equal shares", {1: "a"}, {1: "b"})
@@ -129,11 +129,11 @@ def test_only_the_lock_of_a_process_that_is_certainly_dead_is_taken_over() -> No
     def lock_held_by(run: Run) -> Journal:
         held = ["busy", "somebody", 5000, f"{run}:ab12cd34"]
 
-        def ask_all(commands: list[tuple[Any, ...]]) -> list[Any]:
+        def try_all(commands: list[tuple[Any, ...]]) -> list[Any]:
             return [["taken", "", "[]"] if commands[-1][-1] == held[-1] else held]
 
         cluster = inventory_of("cluster", shards=3, replicas=0)
-        links = {node.name: SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all) for node in cluster.data_nodes}
+        links = {node.name: SimpleNamespace(ensure_ours=lambda: None, try_all=try_all) for node in cluster.data_nodes}
         return Journal(cast(Any, SimpleNamespace(links=links)), cluster)
 
     with pytest.raises(Busy, match="moved by somebody"):
@@ -152,11 +152,11 @@ def test_a_journal_that_came_with_restored_data_is_deleted_on_the_present_primar
             self.links = {node.name: self.link(node.name) for node in nodes}
 
         def link(self, name: str) -> Any:
-            def ask_all(commands: list[tuple[Any, ...]]) -> list[int]:
+            def try_all(commands: list[tuple[Any, ...]]) -> list[int]:
                 asked.append((name, commands[0]))
                 return [1]
 
-            return SimpleNamespace(ensure_ours=lambda: None, ask_all=ask_all)
+            return SimpleNamespace(ensure_ours=lambda: None, try_all=try_all)
 
         __enter__ = lambda self: self  # noqa: E731
         __exit__ = lambda *_: None  # noqa: E731

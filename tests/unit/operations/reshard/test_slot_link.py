@@ -8,7 +8,7 @@ import pytest
 from tests.unit.servers.test_node_connections import OURS, PATIENT, access_to, serving, titled
 from topologies.errors import NotOurs
 from topologies.operations.reshard.slot_link import VALKEY_CONNECTIONS, SlotLink
-from topologies.servers.node_connections import Refused
+from topologies.servers.server_connection import Refused
 
 SLOTS = range(2 * VALKEY_CONNECTIONS)
 
