@@ -10,6 +10,7 @@ from topologies.backup.agent.notes import agent_problem
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.gather import with_volumes
 from topologies.health.observing.container_drift import container_drift, endpoint_drift
 from topologies.health.observing.drift import Drift, settings_drift
@@ -64,7 +65,7 @@ def main(stack: StackOption, as_json: JsonOption = False) -> ExitCode:
         row_of(Drift("", "shape", "as declared", problem.text), cause.advice or judged.advice[:1])
         for cause in judged.causes
         for problem in (*cause.problems, *cause.symptoms)
-        if problem.kind != "host_loss"  # roles belong to the running system
+        if problem.kind is not ProblemKind.HOST_LOSS  # roles belong to the running system
     ]
     found += (row_of(drift, drift.advice(stack.name)) for drift in drifts)
     if as_json:

@@ -14,6 +14,7 @@ from typing import Literal, get_args
 
 from topologies.health.diagnosing.diagnosis import Diagnosis
 from topologies.health.diagnosing.functions import LibraryDifference
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import (
     SlotsClaimedTwice,
     SlotsWithoutPrimary,
@@ -107,11 +108,11 @@ def plan_repair(
 
 def plan_convergence(diagnosis: Diagnosis, stack: str) -> RepairPlan:
     """The step for the causes that `up` would end without Pulumi: roles, replication, users and parameters."""
-    is_silent = any(problem.kind in ("silent", "no_answer") for problem in diagnosis.problems)
+    is_silent = any(problem.kind in (ProblemKind.SILENT, ProblemKind.NO_ANSWER) for problem in diagnosis.problems)
     own = [
         cause
         for cause in diagnosis.causes
-        if cause.advice == (Remedy.UP(stack),) and cause.problems[0].kind != "container_drift" and not is_silent
+        if cause.advice == (Remedy.UP(stack),) and cause.problems[0].kind is not ProblemKind.CONTAINER_DRIFT and not is_silent
     ]
     step = Step("converge", "roles, replication, users and parameters are set as declared")
     return RepairPlan((step,) if own else (), tuple(cause.message for cause in diagnosis.causes if cause not in own))

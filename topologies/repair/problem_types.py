@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import (
     SlotsClaimedTwice,
     SlotsWithoutPrimary,
@@ -21,7 +22,7 @@ class _ClusterProblem:
 class UnreachableNode(_ClusterProblem):
     """A node that does not answer; `hangs` when its process works all the same, and the cluster has given it up."""
 
-    kind = "silent"
+    kind = ProblemKind.SILENT
     node: str
     problem: str
     hangs: bool = False
@@ -40,7 +41,7 @@ class UnreachableNode(_ClusterProblem):
 class OutdatedSlotMap(_ClusterProblem):
     """Slots that `owner` serves, while `by` send clients elsewhere."""
 
-    kind = "disbelieved"
+    kind = ProblemKind.OUTDATED_SLOT_MAP
     owner: str
     slots: tuple[int, ...]
     by: tuple[str, ...]
@@ -58,7 +59,7 @@ class OutdatedSlotMap(_ClusterProblem):
 class MissingPeer(_ClusterProblem):
     """`node` does not know `other`."""
 
-    kind = "forgotten"
+    kind = ProblemKind.MISSING_PEER
     node: str
     other: str
 
@@ -75,7 +76,7 @@ class MissingPeer(_ClusterProblem):
 class StaleNodeEntry(_ClusterProblem):
     """An id of no node of the stack, failing and without slots, that `by` still list."""
 
-    kind = "ghost"
+    kind = ProblemKind.STALE_NODE_ENTRY
     node_id: str
     by: tuple[str, ...]
 
@@ -92,7 +93,7 @@ class StaleNodeEntry(_ClusterProblem):
 class ForeignNode(_ClusterProblem):
     """A living node of another cluster that this one is connected to."""
 
-    kind = "stranger"
+    kind = ProblemKind.FOREIGN_PEER
     node_id: str
     where: str
     nodes: tuple[str, ...] = ()
@@ -106,7 +107,7 @@ class ForeignNode(_ClusterProblem):
 class InterruptedReshard(_ClusterProblem):
     """A move of slots in the journal that has not ended; perhaps its mover lives."""
 
-    kind = "interrupted"
+    kind = ProblemKind.INTERRUPTED_RESHARD
     by: str
     since: str
     goal: str
@@ -121,7 +122,7 @@ class InterruptedReshard(_ClusterProblem):
 class MisplacedKeys(_ClusterProblem):
     """Keys on `node` of slots that `owner` owns."""
 
-    kind = "orphans"
+    kind = ProblemKind.MISPLACED_KEYS
     node: str
     owner: str
     slots: tuple[int, ...]

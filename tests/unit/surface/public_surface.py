@@ -32,6 +32,7 @@ from topologies.drills.definition import catalogue
 from topologies.drills.workloads.registry import GROUPS, WORKLOADS
 from topologies.errors import ExitCode
 from topologies.health.diagnosing.diagnosis import diagnose_servers
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.migration.cut_over import Switch
 from topologies.migration.source_flows import Status
 from topologies.monitoring.alerts import ALERTS
@@ -120,6 +121,7 @@ def _names() -> Iterator[str]:
     yield from (f"drill {name} on {topology}" for name, drill in catalogue().items() for topology in drill.topologies)
     yield from (f"workload {name}" for name in (*WORKLOADS, *GROUPS))
     yield from (f"alert {alert.name}" for alert in ALERTS)
+    yield from (f"problem {kind}" for kind in ProblemKind)
     for file in (PACKAGE / "verify").glob("test_*.py"):
         yield from (f"check {name.replace('_', ' ')}" for name in re.findall(r"^def test_(\w+)", file.read_text(), re.MULTILINE))
 

@@ -19,6 +19,7 @@ from topologies.health.diagnosing.preconditions import (
     rival_primaries,
     take_over,
 )
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import Found, PlainProblem, Problem, SlotsWithoutPrimary, UnassignedSlots
 from topologies.health.observing.facts import PAUSED, Facts
 from topologies.health.observing.observation import NodeState, closed_reason
@@ -32,13 +33,39 @@ from topologies.util.byte_sizes import MIB, format_bytes
 
 Finder = Callable[[Facts, Sequence[Problem]], Found]
 
-OWN = frozenset({"foreign", "silent", "persistence"})
+OWN = frozenset({ProblemKind.FOREIGN, ProblemKind.SILENT, ProblemKind.PERSISTENCE})
 """Kinds of problems that are symptoms only of a cause on the same nodes."""
-OF_REPLICATION = frozenset({"link", "lagging", "no_replica", "sentinel_view", "view", "writes_refused"})
-OF_SERVERS = OWN | OF_REPLICATION | {
-    "no_answer", "no_primary", "blank", "loading", "unconfirmed", "several_primaries", "wrong_primary", "no_majority",
-    "not_formed", "leaderless", "unserved", "not_serving", "no_slots", "endpoint", "published_url",
-}  # fmt: skip
+OF_REPLICATION = frozenset(
+    {
+        ProblemKind.LINK_DOWN,
+        ProblemKind.LAGGING,
+        ProblemKind.NO_REPLICA,
+        ProblemKind.SENTINEL_VIEW,
+        ProblemKind.CLUSTER_VIEW,
+        ProblemKind.WRITES_REFUSED,
+    }
+)
+OF_SERVERS = frozenset(
+    {
+        *OWN,
+        *OF_REPLICATION,
+        ProblemKind.NO_ANSWER,
+        ProblemKind.NO_PRIMARY,
+        ProblemKind.BLANK,
+        ProblemKind.LOADING,
+        ProblemKind.UNCONFIRMED,
+        ProblemKind.SEVERAL_PRIMARIES,
+        ProblemKind.WRONG_PRIMARY,
+        ProblemKind.NO_MAJORITY,
+        ProblemKind.NOT_FORMED,
+        ProblemKind.LEADERLESS,
+        ProblemKind.UNSERVED_SLOTS,
+        ProblemKind.NOT_SERVING,
+        ProblemKind.NO_SLOTS,
+        ProblemKind.ENDPOINT,
+        ProblemKind.PUBLISHED_URL,
+    }
+)
 """Kinds of problems that follow from a node which does not work. Without such a cause, `up` ends them."""
 REPLICATION_USER = "user replication"
 
@@ -48,28 +75,41 @@ class Rule:
     """`explains` are the kinds of problems that are symptoms of its causes. While one `stops_up`, `up` and `repair` fail."""
 
     find: Finder
-    explains: frozenset[str] = frozenset()
+    explains: frozenset[ProblemKind] = frozenset()
     stops_up: bool = False
 
 
-def _each(remedy: Remedy, *kinds: str, first: str = "") -> Finder:
+def _of_kind(problems: Sequence[Problem], *kinds: ProblemKind) -> list[Problem]:
+    return [problem for problem in problems if problem.kind in kinds]
+
+
+def _each(remedy: Remedy, *kinds: ProblemKind, first: str = "") -> Finder:
     """A finder for problems that are their own cause."""
-    return lambda facts, problems: ((one, [remedy(facts.stack, first=first)]) for one in problems if one.kind in kinds)
+
+    def find(facts: Facts, problems: Sequence[Problem]) -> Found:
+        for problem in _of_kind(problems, *kinds):
+            yield problem, [remedy(facts.stack, first=first)]
+
+    return find
 
 
 def _blocked(facts: Facts, _problems: Sequence[Problem]) -> Found:
-    """A server ignores SIGTERM while a script runs, so that restart does not wait."""
+    """Find nodes that a script or too many clients block."""
+    inventory = facts.inventory
     for blocked in facts.blocked:
-        node, inventory = facts.inventory.node(blocked.node), facts.inventory
+        node = inventory.node(blocked.node)
         engine = inventory.engine_address(node.docker_host) if inventory.is_on_hosts else None
         loss = "what is neither on disk nor on a replica"
         if blocked.obstacle is Obstacle.SCRIPT:
+            kind = ProblemKind.BLOCKED_BY_SCRIPT
             cure = Remedy.CLI(facts.stack, "--node", node.name, blocked.command, "KILL")
+            # A server ignores SIGTERM while a script runs, so this restart does not wait.
             last = Remedy.DOCKER(engine, "restart", "-t", "0", node.container, when="if that says UNKILLABLE", gives_up=loss)
         else:
+            kind = ProblemKind.MAXCLIENTS
             cure = by_hand("restart the application that holds the connections")
             last = Remedy.DOCKER(engine, "restart", node.container, when="as a last resort", gives_up=loss)
-        yield PlainProblem(blocked.obstacle, (node.name,), blocked.text), [cure, last]
+        yield PlainProblem(kind, (node.name,), blocked.text), [cure, last]
 
 
 def _full_disks(facts: Facts, _problems: Sequence[Problem]) -> Found:
@@ -78,7 +118,7 @@ def _full_disks(facts: Facts, _problems: Sequence[Problem]) -> Found:
         if full := {node.name: free for node in nodes if (free := _too_little_room(node)) is not None}:
             where = f" on host {host}" if facts.inventory.is_on_hosts else ""
             text = f"the disk of {', '.join(full)}{where} is full: {format_bytes(min(full.values()))} are free"
-            yield PlainProblem("disk_full", tuple(full), text), [Remedy.UP(facts.stack, first="make room on that disk")]
+            yield PlainProblem(ProblemKind.DISK_FULL, tuple(full), text), [Remedy.UP(facts.stack, first="make room on that disk")]
 
 
 def _too_little_room(node: NodeState) -> int | None:
@@ -96,7 +136,7 @@ def _lost_data(facts: Facts, _problems: Sequence[Problem]) -> Found:
 
 def _closed(facts: Facts, problems: Sequence[Problem]) -> Found:
     observation = facts.observation
-    for problem in (problem for problem in problems if problem.kind == "closed"):
+    for problem in _of_kind(problems, ProblemKind.CLOSED):
         if observation.has_opened_primaries or is_for_migration(observation.closed_nodes[0].closed_for):
             yield problem, closed_reason(observation).advice[:1]
         else:
@@ -110,7 +150,7 @@ def _orphaned_copies(facts: Facts, problems: Sequence[Problem]) -> Iterator[tupl
     for problem in problems:
         if isinstance(problem, SlotsWithoutPrimary) and problem.replicas:
             yield problem, [observation.of(name) for name, _ in problem.replicas]
-        elif problem.kind == "no_primary" and holders:
+        elif problem.kind is ProblemKind.NO_PRIMARY and holders:
             yield problem, holders
 
 
@@ -133,13 +173,13 @@ def _rival_primaries(facts: Facts, problems: Sequence[Problem]) -> Found:
     is_watched = any(node.sentinel and node.sentinel.watched for node in facts.observation.nodes)
     has_silent_sentinel = any(not facts.observation.of(node.name).reachable for node in facts.inventory.sentinels)
     if not (is_watched or has_silent_sentinel) and (ways := rival_primaries(facts.observation, facts.inventory)):
-        yield from ((problem, ways) for problem in problems if problem.kind == "several_primaries")
+        yield from ((problem, ways) for problem in problems if problem.kind is ProblemKind.SEVERAL_PRIMARIES)
 
 
 def _silent_nodes(facts: Facts, problems: Sequence[Problem]) -> Found:
     """A takeover is offered only where the primary may not come back: `up` keeps its writes."""
     inventory, stack = facts.inventory, facts.stack
-    silent = [one for one in problems if one.kind == "silent"] or [one for one in problems if one.kind == "no_answer"]
+    silent = _of_kind(problems, ProblemKind.SILENT) or _of_kind(problems, ProblemKind.NO_ANSWER)
     nodes = [node for node in inventory.data_nodes if any(node.name in problem.nodes for problem in silent)]
     hosts = sorted({node.docker_host for node in nodes if not facts.observation.of(node.name).volume})
     is_away = inventory.is_on_hosts and bool(hosts)
@@ -153,12 +193,12 @@ def _silent_nodes(facts: Facts, problems: Sequence[Problem]) -> Found:
 
 
 def _sync_loops(facts: Facts, _problems: Sequence[Problem]) -> Found:
-    return ((PlainProblem("sync_loop", loop.nodes, loop.text), [loop.advice(facts.stack)]) for loop in facts.sync_loops)
+    return ((PlainProblem(ProblemKind.SYNC_LOOP, loop.nodes, loop.text), [loop.advice(facts.stack)]) for loop in facts.sync_loops)
 
 
 def _broken_slots(facts: Facts, problems: Sequence[Problem]) -> Found:
     for problem in problems:
-        if problem.kind in ("unowned", "doubled", "open"):
+        if problem.kind in (ProblemKind.UNOWNED_SLOTS, ProblemKind.SLOTS_CLAIMED_TWICE, ProblemKind.OPEN_SLOTS):
             empty = Remedy.REPAIR_WITH_LOSS(facts.stack, when="if no node holds their keys", gives_up="those keys")
             is_lost = isinstance(problem, UnassignedSlots) and problem.lost_with
             yield problem, [Remedy.REPAIR(facts.stack), *([empty] if is_lost else [])]
@@ -166,7 +206,7 @@ def _broken_slots(facts: Facts, problems: Sequence[Problem]) -> Found:
 
 def _moved_replicas(facts: Facts, problems: Sequence[Problem]) -> Found:
     """`hosts spread` returns replicas to their shards, also on one Docker host."""
-    if bare := [problem for problem in problems if problem.kind in ("no_replica", "too_few_replicas")]:
+    if bare := _of_kind(problems, ProblemKind.NO_REPLICA, ProblemKind.TOO_FEW_REPLICAS):
         shard_of, spread = cluster_slots(facts.observation, facts.inventory).shard_of, Remedy.SPREAD(facts.stack)
         left = {node.shard for node in facts.inventory.data_nodes if node.shard != shard_of[node.name].number}
         if can_work(spread, facts):
@@ -175,13 +215,13 @@ def _moved_replicas(facts: Facts, problems: Sequence[Problem]) -> Found:
 
 def _out_of_shape(facts: Facts, problems: Sequence[Problem]) -> Found:
     """Problems are sorted, so the worst one stands for the others."""
-    kind = next((problem.kind for problem in problems if problem.kind in OF_SERVERS), None)
-    return _each(Remedy.UP, kind or "")(facts, problems)
+    if of_servers := _of_kind(problems, *OF_SERVERS):
+        yield from _each(Remedy.UP, of_servers[0].kind)(facts, problems)
 
 
 def _full_memory(facts: Facts, problems: Sequence[Problem]) -> Found:
     for problem in problems:
-        if problem.kind == "full" and (info := facts.observation.of(problem.nodes[0]).info):
+        if problem.kind is ProblemKind.MEMORY_FULL and (info := facts.observation.of(problem.nodes[0]).info):
             room = more_memory(facts.stack, max(info.used_memory_bytes, info.maxmemory_bytes))
             yield problem, [replace(room, when="if you cannot delete keys")]
 
@@ -190,23 +230,23 @@ def _paused(facts: Facts, _problems: Sequence[Problem]) -> Found:
     """No command could safely end a pause, because another one may need it."""
     wait = "wait 15 s, in which the pause of a killed command ends; end a pause that you have sent yourself with CLIENT UNPAUSE"
     for name in (name for name, answer in facts.refusals.items() if answer == PAUSED):
-        yield PlainProblem(PAUSED, (name,), f"{name} has paused its writes"), [by_hand(wait)]
+        yield PlainProblem(ProblemKind.PAUSED, (name,), f"{name} has paused its writes"), [by_hand(wait)]
 
 
 def _functions(facts: Facts, problems: Sequence[Problem]) -> Found:
     choose = by_hand("send FUNCTION LOAD REPLACE with the right version to every primary")
-    for problem in (problem for problem in problems if problem.kind == "functions"):
+    for problem in _of_kind(problems, ProblemKind.FUNCTIONS):
         yield problem, [choose if getattr(problem, "is_ambiguous", False) else Remedy.UP(facts.stack)]
 
 
 def _replication_login(facts: Facts, _problems: Sequence[Problem]) -> Found:
     for drift in (drift for drift in facts.server_drift if drift.what == REPLICATION_USER):
-        yield PlainProblem("server_drift", (drift.node,), str(drift)), drift.advice(facts.stack)
+        yield PlainProblem(ProblemKind.SERVER_DRIFT, (drift.node,), str(drift)), drift.advice(facts.stack)
 
 
 def _drift(facts: Facts, _problems: Sequence[Problem]) -> Found:
     of_servers = [drift for drift in facts.server_drift if drift.what != REPLICATION_USER]
-    for kind, found in (("server_drift", of_servers), ("container_drift", facts.container_drift)):
+    for kind, found in ((ProblemKind.SERVER_DRIFT, of_servers), (ProblemKind.CONTAINER_DRIFT, facts.container_drift)):
         yield from ((PlainProblem(kind, (drift.node,), str(drift)), drift.advice(facts.stack)) for drift in found)
 
 
@@ -221,56 +261,71 @@ def _stopped_move(facts: Facts, _problems: Sequence[Problem]) -> Found:
     if facts.stopped_move:
         resume = Remedy.RESUME_RESHARD(facts.stack, when="to continue it")
         abort = Remedy.ABORT_RESHARD(facts.stack, when="to leave slots where they are")
-        yield PlainProblem("interrupted", (), facts.stopped_move), [resume, abort]
+        yield PlainProblem(ProblemKind.INTERRUPTED_RESHARD, (), facts.stopped_move), [resume, abort]
 
 
 def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
     for kept in (kept for kept in facts.kept if kept.is_undecided):
         advice = Remedy.MERGE_KEPT(facts.stack) if kept.has_data else Remedy.DISCARD_KEPT(facts.stack, kept.name)
-        yield PlainProblem("kept_files", (kept.node,), f"the kept files {kept.name} {kept.meaning}"), [advice]
+        yield PlainProblem(ProblemKind.KEPT_FILES, (kept.node,), f"the kept files {kept.name} {kept.meaning}"), [advice]
 
 
 def _agents(facts: Facts, _problems: Sequence[Problem]) -> Found:
     up, test = Remedy.UP(facts.stack), Remedy.TEST_ALERTS(facts.stack, first="correct the receiver")
     for message in map(as_message, facts.backups):
-        yield PlainProblem("backup", (), message.reason), message.advice or [Remedy.CHECK_BACKUPS(facts.stack)]
-    yield from ((PlainProblem("alerts_undelivered", (), text), [test]) for text in facts.undelivered)
+        yield PlainProblem(ProblemKind.BACKUP, (), message.reason), message.advice or [Remedy.CHECK_BACKUPS(facts.stack)]
+    yield from ((PlainProblem(ProblemKind.ALERTS_UNDELIVERED, (), text), [test]) for text in facts.undelivered)
     if facts.unwatched:
-        yield PlainProblem("unwatched", (), f"no alert can come: {facts.unwatched}"), [up]
+        yield PlainProblem(ProblemKind.UNWATCHED, (), f"no alert can come: {facts.unwatched}"), [up]
 
 
 PRECEDENCE = (
-    Rule(_each(Remedy.UP, "foreign", first=FREE_PORT), OF_SERVERS, stops_up=True),
+    # These make a node look dead, and `up` fails until a person has removed them.
+    Rule(_each(Remedy.UP, ProblemKind.FOREIGN, first=FREE_PORT), OF_SERVERS, stops_up=True),
     Rule(_blocked, OF_SERVERS, stops_up=True),
     Rule(_full_disks, OF_SERVERS, stops_up=True),
+    # These decide which data counts. They come before all that `up` repairs, because it would refuse to choose a copy.
     Rule(site_causes.two_primaries),
-    Rule(_lost_data, OF_SERVERS | {"closed", "unowned"}, stops_up=True),
-    Rule(_closed, OF_SERVERS | {"unowned"}),
+    Rule(_lost_data, OF_SERVERS | {ProblemKind.CLOSED, ProblemKind.UNOWNED_SLOTS}, stops_up=True),
+    Rule(_closed, OF_SERVERS | {ProblemKind.UNOWNED_SLOTS}),
     Rule(_only_older_copies, OF_SERVERS, stops_up=True),
     Rule(_rival_primaries, OF_SERVERS, stops_up=True),
-    Rule(_each(Remedy.UP, "certificate"), OF_SERVERS),
+    # Nodes and sites that cannot be reached. Roles, slots and links cannot be judged without them.
+    Rule(_each(Remedy.UP, ProblemKind.CERTIFICATE), OF_SERVERS),
     Rule(_silent_nodes, OF_SERVERS),
-    Rule(site_causes.broken_links, frozenset({"standby_link"})),
-    Rule(_each(Remedy.RESHARD, "too_few_voters", "split_shard"), frozenset({"no_replica", "no_slots"})),
-    Rule(_each(Remedy.UP, "leaderless"), OF_SERVERS | {"unowned"}),
+    Rule(site_causes.broken_links, frozenset({ProblemKind.STANDBY_LINK})),
+    # The slots of a cluster. Every slot needs one primary before its replicas matter.
+    Rule(
+        _each(Remedy.RESHARD, ProblemKind.TOO_FEW_VOTERS, ProblemKind.SPLIT_SHARD),
+        frozenset({ProblemKind.NO_REPLICA, ProblemKind.NO_SLOTS}),
+    ),
+    Rule(_each(Remedy.UP, ProblemKind.LEADERLESS), OF_SERVERS | {ProblemKind.UNOWNED_SLOTS}),
     Rule(_broken_slots, OF_SERVERS),
+    # Known reasons for failing replicas and refused writes. The next group would hide them behind a bare `up`.
     Rule(_sync_loops, OF_REPLICATION),
-    Rule(_each(Remedy.UP, "lagging", first="check the network between these nodes"), OF_REPLICATION | {"not_serving"}),
+    Rule(
+        _each(Remedy.UP, ProblemKind.LAGGING, first="check the network between these nodes"),
+        OF_REPLICATION | {ProblemKind.NOT_SERVING},
+    ),
     Rule(_replication_login, OF_REPLICATION),
-    Rule(_moved_replicas, frozenset({"writes_refused"})),
-    Rule(_each(Remedy.UP, "persistence"), frozenset({"writes_refused"})),
-    Rule(_out_of_shape, OF_SERVERS | {"too_few_replicas"}),
-    Rule(_each(Remedy.SPREAD, "too_few_replicas")),
+    Rule(_moved_replicas, frozenset({ProblemKind.WRITES_REFUSED})),
+    Rule(_each(Remedy.UP, ProblemKind.PERSISTENCE), frozenset({ProblemKind.WRITES_REFUSED})),
+    # Whatever else is wrong with the servers. `hosts spread` needs working nodes, so it follows `up`.
+    Rule(_out_of_shape, OF_SERVERS | {ProblemKind.TOO_FEW_REPLICAS}),
+    Rule(_each(Remedy.SPREAD, ProblemKind.TOO_FEW_REPLICAS)),
+    # The topology is whole, but some commands of clients fail.
     Rule(_full_memory),
     Rule(_paused),
     Rule(_functions),
+    # Differences from the spec. A stopped reshard comes first, because it has changed parameters that show as drift.
     Rule(_stopped_move),
     Rule(_drift),
+    # Clients are served. These concern the next failure, or the writes that an earlier one has set aside.
     Rule(_exposed_to_host_loss),
     Rule(_kept_files),
     Rule(_agents),
 )
-"""What must be solved first comes first."""
+"""What must be solved first comes first. A rule sees only the problems that no earlier one explains."""
 
 
 def can_work(advice: Advice, facts: Facts) -> bool:

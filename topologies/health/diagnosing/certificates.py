@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Literal
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.observing.observation import NodeState, Observation
 from topologies.remedies import Remedy, advised
@@ -15,7 +16,7 @@ def certificate_problems(observation: Observation) -> Iterator[Problem]:
 
     def problem(names: tuple[str, ...], reason: str) -> Problem:
         text = f"{_certificates_of(names)} {reason}, so clients refuse new connections"
-        return PlainProblem("certificate", names, text, StackState.DOWN)
+        return PlainProblem(ProblemKind.CERTIFICATE, names, text, StackState.DOWN)
 
     for names, expires in _by_day(observation.nodes, "expires"):
         if expires <= observation.at:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from topologies.health.diagnosing.copies import newest_first
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import (
     PlainProblem,
     Problem,
@@ -53,11 +54,11 @@ def cluster_problems(observation: Observation, inventory: Inventory) -> Iterator
     slots = cluster_slots(observation, inventory)
     views = slots.views
     if not views:
-        yield PlainProblem("loading", (), "no node that answers has finished loading its data", StackState.DOWN)
+        yield PlainProblem(ProblemKind.LOADING, (), "no node that answers has finished loading its data", StackState.DOWN)
         return
     if not any(view.others or view.slots for view in views.values()):
         text = "the cluster is not formed: no node knows another or serves a slot"
-        yield PlainProblem("not_formed", tuple(views), text, StackState.DOWN)
+        yield PlainProblem(ProblemKind.NOT_FORMED, tuple(views), text, StackState.DOWN)
         return
     structural = list(SlotFindings(slots, Evidence()).of_slots())
     yield from structural
@@ -65,14 +66,15 @@ def cluster_problems(observation: Observation, inventory: Inventory) -> Iterator
     for name, view in views.items():
         if view.slots and (not view.state_ok or observation.of(name).loading):
             text = f"{name} serves no client yet (slots {format_slots(view.slots)}): cluster_state:fail"
-            yield PlainProblem("not_serving", (name,), text, StackState.DOWN)
+            yield PlainProblem(ProblemKind.NOT_SERVING, (name,), text, StackState.DOWN)
         elif not view.state_ok:
-            yield PlainProblem("not_serving", (name,), f"{name} reports cluster_state:fail")
+            yield PlainProblem(ProblemKind.NOT_SERVING, (name,), f"{name} reports cluster_state:fail")
         elif observation.of(name).is_primary and observation.of(name).unconfirmed:
             text = f"{name} came back and takes no writes until the other nodes have seen it"
-            yield PlainProblem("unconfirmed", (name,), text)
+            yield PlainProblem(ProblemKind.UNCONFIRMED, (name,), text)
     for name in views:
-        yield from (PlainProblem("view", (name,), text) for text in view_differences(observation, inventory, name))
+        for text in view_differences(observation, inventory, name):
+            yield PlainProblem(ProblemKind.CLUSTER_VIEW, (name,), text)
     yield from _redundancy(slots)
 
 
@@ -229,7 +231,7 @@ def _unserved(slots: ClusterSlots, named: Iterable[Problem]) -> Iterator[Problem
     gaps = uncovered([*served, ranges_of(explained)]) if slots.unserved else ()
     if gaps:
         text = f"{slot_total(gaps)} slots are not served: {format_slots(gaps)}"
-        yield PlainProblem("unserved", (), text, StackState.DOWN)
+        yield PlainProblem(ProblemKind.UNSERVED_SLOTS, (), text, StackState.DOWN)
 
 
 def _serving_out_of_reach(slots: ClusterSlots) -> Iterator[ClusterNode]:
@@ -306,7 +308,7 @@ def _redundancy(slots: ClusterSlots) -> Iterator[Problem]:
         else:
             primary = slots.name_of(primary_id)
             doing = "is copying from" if link.sync_in_progress and primary else "has no connection to"
-            yield PlainProblem("link", (name,), f"{name} {doing} its primary {primary or _former(primary_id)}")
+            yield PlainProblem(ProblemKind.LINK_DOWN, (name,), f"{name} {doing} its primary {primary or _former(primary_id)}")
     if not slots.inventory.replicas:
         return
     for name in slots.primaries:
@@ -314,6 +316,6 @@ def _redundancy(slots: ClusterSlots) -> Iterator[Problem]:
         if view.my_id in followed:
             continue
         if not view.slots:
-            yield PlainProblem("no_slots", (name,), f"{name} is a primary without slots")
+            yield PlainProblem(ProblemKind.NO_SLOTS, (name,), f"{name} is a primary without slots")
         else:
-            yield PlainProblem("no_replica", (name,), f"no replica follows {name}: a failure would lose its slots")
+            yield PlainProblem(ProblemKind.NO_REPLICA, (name,), f"no replica follows {name}: a failure would lose its slots")

@@ -7,6 +7,7 @@ from topologies.health.diagnosing.causes import OWN, PRECEDENCE, Rule, can_work
 from topologies.health.diagnosing.certificates import certificate_warnings, first_expiry
 from topologies.health.diagnosing.copies import describe_stale
 from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.diagnosing.problems import WORST_FIRST, find_problems
 from topologies.health.diagnosing.replication_problems import standby_link_problems, url_problems
@@ -98,7 +99,7 @@ def diagnose_servers(observation: Observation, inventory: Inventory, refusals: M
 
 
 def _causes_of(rule: Rule, facts: Facts, problems: Sequence[Problem], is_up_stopped: bool) -> list[Cause]:
-    groups: dict[tuple[str, tuple[Advice, ...]], list[Problem]] = {}
+    groups: dict[tuple[ProblemKind, tuple[Advice, ...]], list[Problem]] = {}
     for problem, advice in rule.find(facts, problems):
         stopped = (Remedy.UP, Remedy.REPAIR) if is_up_stopped else ()
         working = (step for step in advice if can_work(step, facts) and not (step.remedy in stopped and not step.first))
@@ -110,10 +111,10 @@ def _problems(facts: Facts) -> Iterator[Problem]:
     yield from find_problems(facts.observation, facts.inventory)
     for name, answer in facts.refusals.items():
         if answer != PAUSED:
-            yield PlainProblem("writes_refused", (name,), f"{name} refuses writes: {answer.rstrip('.')}")
+            yield PlainProblem(ProblemKind.WRITES_REFUSED, (name,), f"{name} refuses writes: {answer.rstrip('.')}")
     if facts.judges_roles:
         yield from url_problems(facts.observation, facts.inventory)
-    yield from (PlainProblem("endpoint", (name,), text) for name, text in facts.misrouted.items())
+    yield from (PlainProblem(ProblemKind.ENDPOINT, (name,), text) for name, text in facts.misrouted.items())
 
 
 def _warnings(facts: Facts, has_problems: bool) -> Iterator[str]:

@@ -5,6 +5,7 @@ A server copies its libraries to its replicas and to nobody else, so a call fail
 
 from dataclasses import dataclass
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import StackState
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.shards import live_shards
@@ -19,7 +20,7 @@ class LibraryDifference:
     versions: dict[str, str]
     missing_on: tuple[str, ...]
 
-    kind = "functions"
+    kind = ProblemKind.FUNCTIONS
     state = StackState.DEGRADED
 
     @property

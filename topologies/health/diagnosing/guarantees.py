@@ -6,6 +6,7 @@ These problems do not keep `up` from restarting nodes, so they are not among the
 from collections.abc import Iterator
 
 from topologies.health.diagnosing.hosts import majority_warnings, shared_hosts, voting_primaries
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem
 from topologies.health.observing.observation import Observation, declared_min_replicas
 from topologies.health.observing.shards import live_shards
@@ -33,12 +34,12 @@ def failover_problems(observation: Observation, inventory: Inventory) -> Iterato
     voters = voting_primaries(observation)
     if lacks_voters(inventory, len(voters)):
         text = f"slots are owned by only {plural(len(voters), 'shard')}, and {WHY_THREE}"
-        yield PlainProblem("too_few_voters", voters, text)
+        yield PlainProblem(ProblemKind.TOO_FEW_VOTERS, voters, text)
     for shard in live_shards(observation, inventory).values():
         owners = tuple(name for name in voters if name in shard.primaries)
         if len(owners) > 1 and not slots.claimed_twice:
             text = f"{' and '.join(owners)} of shard {shard.number} each own slots, so none can be a replica of another"
-            yield PlainProblem("split_shard", owners, text)
+            yield PlainProblem(ProblemKind.SPLIT_SHARD, owners, text)
     yield from _too_few_replicas(slots, voters)
 
 
@@ -54,7 +55,7 @@ def _too_few_replicas(slots: ClusterSlots, primaries: tuple[str, ...]) -> Iterat
                 f"{name} has {count} of {plural(inventory.replicas, 'replica')} and replication.min_replicas_to_write is "
                 f"{needed}, so {who}"
             )
-            yield PlainProblem("too_few_replicas", (name,), text)
+            yield PlainProblem(ProblemKind.TOO_FEW_REPLICAS, (name,), text)
 
 
 def host_loss_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
@@ -67,4 +68,4 @@ def host_loss_problems(observation: Observation, inventory: Inventory) -> Iterat
     shards = live_shards(observation, inventory).values()
     if any(len({inventory.node(name).docker_host for name in shard.nodes}) == 1 for shard in shards):
         warnings += shared_hosts(observation, inventory)
-    yield from (PlainProblem("host_loss", (), as_message(warning).reason) for warning in warnings)
+    yield from (PlainProblem(ProblemKind.HOST_LOSS, (), as_message(warning).reason) for warning in warnings)

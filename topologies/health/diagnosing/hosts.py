@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.shards import live_shards
@@ -22,7 +23,7 @@ def silent_hosts(observation: Observation, inventory: Inventory) -> tuple[PlainP
     if len(inventory.docker_hosts) == 1 or not observation.answering:
         return ()
     return tuple(
-        PlainProblem("silent", names, f"no node on host {host} answers: {', '.join(names)}")
+        PlainProblem(ProblemKind.SILENT, names, f"no node on host {host} answers: {', '.join(names)}")
         for host in silent_host_names(observation, inventory)
         if (names := tuple(node.name for node in inventory.nodes if node.docker_host == host))
     )

@@ -5,6 +5,7 @@ A node counts as lost only on evidence: its volume no longer exists, or it answe
 
 from collections.abc import Collection, Sequence
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.shards import LiveShard, live_shards
@@ -46,7 +47,9 @@ def loss_of(lost: Sequence[LiveShard], inventory: Inventory, has_backups: bool) 
     text = f"no copy of the data of {what} is left: the volumes of {', '.join(nodes)} are gone or empty"
     restore = Remedy.REBUILD(inventory.stack, *(() if is_whole else ("--shard", str(lost[0].number))))
     empty = Remedy.UP_WITH_LOSS(inventory.stack, when="to start empty")
-    problem = PlainProblem("lost_data", nodes, text if has_backups else f"{text}, and there is no backup", StackState.DOWN)
+    problem = PlainProblem(
+        ProblemKind.LOST_DATA, nodes, text if has_backups else f"{text}, and there is no backup", StackState.DOWN
+    )
     return problem, (restore, empty) if has_backups else (empty,)
 
 

@@ -8,6 +8,7 @@ from itertools import permutations
 
 from topologies.errors import CheckFailed, Unreachable
 from topologies.health.diagnosing.copies import newest_first
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import NodeState, Observation
 from topologies.health.observing.shards import live_shards
@@ -85,7 +86,7 @@ def follow(name: str, primary: str, inventory: Inventory) -> Advice:
 
 def require_working_nodes(observation: Observation, inventory: Inventory) -> None:
     """For `hosts spread`. A shard may lack its replica, because an interrupted return leaves it so."""
-    if problems := [problem for problem in shape_problems(observation, inventory) if problem.kind != "no_replica"]:
+    if problems := [problem for problem in shape_problems(observation, inventory) if problem.kind is not ProblemKind.NO_REPLICA]:
         raise CheckFailed(f"roles are moved only while all nodes work: {problems[0].text}", Remedy.STATUS(inventory.stack))
 
 

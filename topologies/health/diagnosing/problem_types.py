@@ -10,6 +10,7 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Protocol
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.remedies import Advice
 from topologies.servers.replies import format_slots, ranges_of
 from topologies.util.plural import plural
@@ -31,10 +32,10 @@ class StackState(StrEnum):
 
 
 class Problem(Protocol):
-    """Something that is wrong with a stack. `state` is that of the stack because of it. `kind` is part of the `--json` output."""
+    """Something that is wrong with a stack. `state` is that of the stack because of it."""
 
     @property
-    def kind(self) -> str: ...
+    def kind(self) -> ProblemKind: ...
     @property
     def nodes(self) -> tuple[str, ...]: ...
     @property
@@ -47,7 +48,7 @@ class Problem(Protocol):
 class PlainProblem:
     """A problem that needs no more than its sentence."""
 
-    kind: str
+    kind: ProblemKind
     nodes: tuple[str, ...]
     text: str
     state: StackState = StackState.DEGRADED
@@ -72,7 +73,7 @@ class SlotsWithoutPrimary:
     replicas answer. `is_outdated`: none of them has been in sync since its start.
     """
 
-    kind = "leaderless"
+    kind = ProblemKind.LEADERLESS
     label: str
     slots: tuple[int, ...]
     replicas: tuple[tuple[str, int], ...]
@@ -101,7 +102,7 @@ class UnassignedSlots:
     `keys` is None when nobody has counted them. `lost_with` is the node that had them and is gone, with their keys.
     """
 
-    kind = "unowned"
+    kind = ProblemKind.UNOWNED_SLOTS
     owner: str
     slots: tuple[int, ...]
     keys: int | None
@@ -126,7 +127,7 @@ class UnassignedSlots:
 class SlotsClaimedTwice:
     """Slots that `loser` claims as well as `winner`, whose claim has the higher epoch; `keys` of them are on the loser."""
 
-    kind = "doubled"
+    kind = ProblemKind.SLOTS_CLAIMED_TWICE
     state = StackState.DEGRADED
     winner: str
     loser: str
@@ -147,7 +148,7 @@ class SlotsClaimedTwice:
 class UnfinishedSlotMove:
     """Slots in mid-move, by their marks or by the journal; `target` None for stale marks."""
 
-    kind = "open"
+    kind = ProblemKind.OPEN_SLOTS
     state = StackState.DEGRADED
     source: str
     target: str | None

@@ -10,6 +10,7 @@ from topologies.health.diagnosing.cluster_problems import cluster_problems
 from topologies.health.diagnosing.functions import library_differences
 from topologies.health.diagnosing.guarantees import failover_problems
 from topologies.health.diagnosing.hosts import silent_hosts
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.diagnosing.replication_problems import (
     lagging_replicas,
@@ -29,11 +30,13 @@ def find_problems(observation: Observation, inventory: Inventory) -> tuple[Probl
     found: list[Problem] = []
     if closed := tuple(node.name for node in observation.closed_nodes):
         state = StackState.DEGRADED if observation.has_opened_primaries else StackState.DOWN
-        found.append(PlainProblem("closed", closed, closed_reason(observation).reason, state))
+        found.append(PlainProblem(ProblemKind.CLOSED, closed, closed_reason(observation).reason, state))
     found += failover_problems(observation, inventory)
     found += shape_problems(observation, inventory)
-    full = (node.name for node in observation.nodes if node.is_primary and node.info and node.info.is_full)
-    found += (PlainProblem("full", (name,), f"{name} refuses writes, because its memory is full") for name in full)
+    for node in observation.nodes:
+        if node.is_primary and node.info and node.info.is_full:
+            text = f"{node.name} refuses writes, because its memory is full"
+            found.append(PlainProblem(ProblemKind.MEMORY_FULL, (node.name,), text))
     found += standby_link_problems(observation)
     found += library_differences(observation, inventory)
     found += certificate_problems(observation)
@@ -44,7 +47,7 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
     """Return the node and topology problems that must be cleared before another node is taken down."""
     if not observation.answering:
         first = observation.nodes[0].problem if observation.nodes else "the inventory lists no nodes"
-        return (PlainProblem("no_answer", (), f"no node answers: {first}", StackState.UNKNOWN),)
+        return (PlainProblem(ProblemKind.NO_ANSWER, (), f"no node answers: {first}", StackState.UNKNOWN),)
     hosts = silent_hosts(observation, inventory)
     on_silent_hosts = {name for problem in hosts for name in problem.nodes}
     others = (node for node in observation.nodes if node.name not in on_silent_hosts)
@@ -62,9 +65,10 @@ def shape_problems(observation: Observation, inventory: Inventory) -> tuple[Prob
 
 
 def _node_problems(node: NodeState) -> Iterator[Problem]:
-    if node.problem:
-        kind, state = ("foreign", StackState.UNKNOWN) if node.foreign else ("silent", StackState.DEGRADED)
-        yield PlainProblem(kind, (node.name,), node.problem, state)
+    if node.problem and node.foreign:
+        yield PlainProblem(ProblemKind.FOREIGN, (node.name,), node.problem, StackState.UNKNOWN)
+    elif node.problem:
+        yield PlainProblem(ProblemKind.SILENT, (node.name,), node.problem)
     if node.info is None:
         return
     persistence = node.info.persistence
@@ -75,6 +79,6 @@ def _node_problems(node: NodeState) -> Iterator[Problem]:
             "the last snapshot failed": not persistence.last_save_ok,
         }
         reasons = ", ".join(text for text, is_so in failed.items() if is_so)
-        yield PlainProblem("persistence", (node.name,), f"{node.name} cannot persist its data: {reasons}")
+        yield PlainProblem(ProblemKind.PERSISTENCE, (node.name,), f"{node.name} cannot persist its data: {reasons}")
     if node.loading and not node.is_primary:
-        yield PlainProblem("loading", (node.name,), f"{node.name} is loading its data")
+        yield PlainProblem(ProblemKind.LOADING, (node.name,), f"{node.name} is loading its data")

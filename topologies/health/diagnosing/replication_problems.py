@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.observing.observation import NodeState, Observation, SentinelView, declared_min_replicas
 from topologies.health.observing.shards import live_shards
@@ -22,18 +23,18 @@ def replication_problems(observation: Observation, inventory: Inventory) -> Iter
         accepting = [link for link in confirmed if link and len(link.replicas) >= needed]
         doing = "primaries accept writes" if len(accepting) > 1 else "nodes are primary"
         text = f"{len(shard.primaries)} {doing}: {', '.join(shard.primaries)}"
-        yield PlainProblem("several_primaries", shard.primaries, text)
+        yield PlainProblem(ProblemKind.SEVERAL_PRIMARIES, shard.primaries, text)
     if not shard.primaries:
         yield _no_primary(data, inventory)
     for node in data:
         if node.is_primary and node.loading:
             text = f"{node.name} is primary and still loading its data"
-            yield PlainProblem("loading", (node.name,), text, StackState.DOWN)
+            yield PlainProblem(ProblemKind.LOADING, (node.name,), text, StackState.DOWN)
         elif node.is_primary and node.unconfirmed:
             text = "came back and takes no writes until the sentinels have seen it"
             if not inventory.sentinels:
                 text = "takes no writes until its peers agree that it is primary"
-            yield PlainProblem("unconfirmed", (node.name,), f"{node.name} {text}")
+            yield PlainProblem(ProblemKind.UNCONFIRMED, (node.name,), f"{node.name} {text}")
         yield from _replica_problems(node, observation, inventory, shard.primaries)
 
 
@@ -47,17 +48,19 @@ def _no_primary(data: list[NodeState], inventory: Inventory) -> Problem:
     }
     if followed:
         names = tuple(sorted(followed))
-        return PlainProblem("no_answer", names, f"{', '.join(names)} cannot be asked from here, but its replicas follow it")
+        return PlainProblem(
+            ProblemKind.NO_ANSWER, names, f"{', '.join(names)} cannot be asked from here, but its replicas follow it"
+        )
     blank = tuple(node.name for node in data if node.is_unplaced)
     holders = [node for node in data if node.keys]
     if all(node.is_stale for node in holders) and any(not node.is_unplaced for node in holders):
         names = tuple(node.name for node in holders)
         text = f"there is no primary; not in sync since the start, and so not promoted: {', '.join(names)}"
-        return PlainProblem("no_primary", names, text, StackState.DOWN)
+        return PlainProblem(ProblemKind.NO_PRIMARY, names, text, StackState.DOWN)
     if blank:
         text = f"there is no primary; without a role yet: {', '.join(blank)}"
-        return PlainProblem("no_primary", blank, text, StackState.DOWN)
-    return PlainProblem("no_primary", (), "there is no primary", StackState.DOWN)
+        return PlainProblem(ProblemKind.NO_PRIMARY, blank, text, StackState.DOWN)
+    return PlainProblem(ProblemKind.NO_PRIMARY, (), "there is no primary", StackState.DOWN)
 
 
 def lagging_replicas(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
@@ -67,7 +70,7 @@ def lagging_replicas(observation: Observation, inventory: Inventory) -> Iterator
             entry = inventory.at(seen.address) if seen.state == "online" and seen.silent_seconds >= SILENT_SECONDS else None
             if entry and (link := observation.of(entry.name).replication) and link.link_up:
                 text = f"{entry.name} has not answered its primary {primary.name} for {seen.silent_seconds} s"
-                yield PlainProblem("lagging", (entry.name, primary.name), text)
+                yield PlainProblem(ProblemKind.LAGGING, (entry.name, primary.name), text)
 
 
 def url_problems(observation: Observation, inventory: Inventory) -> Iterator[Problem]:
@@ -76,7 +79,7 @@ def url_problems(observation: Observation, inventory: Inventory) -> Iterator[Pro
     primaries = [node.name for node in observation.nodes if node.is_primary]
     if published and len(primaries) == 1 and published not in primaries:
         text = f"the url of the output `connection` leads to {published}, but {primaries[0]} is primary"
-        yield PlainProblem("published_url", (published,), text)
+        yield PlainProblem(ProblemKind.PUBLISHED_URL, (published,), text)
 
 
 def is_chained(followed: NodeState, primary: str, inventory: Inventory) -> bool:
@@ -93,18 +96,18 @@ def _replica_problems(
         return
     if node.is_unplaced:
         if primaries:
-            yield PlainProblem("blank", (node.name,), f"{node.name} is blank and has no role yet")
+            yield PlainProblem(ProblemKind.BLANK, (node.name,), f"{node.name} is blank and has no role yet")
         return
     followed = inventory.at(link.primary_address or "")
     whom = followed.name if followed else f"{link.primary_address}:{link.primary_port}, which is no node of this stack"
     if not link.link_up:
         doing = "is copying from" if link.sync_in_progress else "has no connection to"
-        yield PlainProblem("link", (node.name,), f"{node.name} {doing} its primary {whom}")
+        yield PlainProblem(ProblemKind.LINK_DOWN, (node.name,), f"{node.name} {doing} its primary {whom}")
     elif followed is None or (primaries and followed.name not in primaries):
         if followed and not inventory.sentinel and is_chained(observation.of(followed.name), primaries[0], inventory):
             return
         text = f"{node.name} follows {whom}, not the primary {', '.join(primaries) or '(none)'}"
-        yield PlainProblem("wrong_primary", (node.name,), text)
+        yield PlainProblem(ProblemKind.WRONG_PRIMARY, (node.name,), text)
 
 
 # A standby
@@ -113,11 +116,15 @@ def _replica_problems(
 def standby_role_problems(observation: Observation) -> Iterator[Problem]:
     for node in observation.nodes:
         if node.sentinel and node.sentinel.watched:
-            yield PlainProblem("sentinel_view", (node.name,), f"{node.name} watches a node of a standby, and could promote it")
+            yield PlainProblem(
+                ProblemKind.SENTINEL_VIEW, (node.name,), f"{node.name} watches a node of a standby, and could promote it"
+            )
         elif node.is_unplaced:
-            yield PlainProblem("blank", (node.name,), f"{node.name} is blank and has no role yet")
+            yield PlainProblem(ProblemKind.BLANK, (node.name,), f"{node.name} is blank and has no role yet")
         elif node.info and not node.is_standby:
-            yield PlainProblem("no_primary", (node.name,), f"{node.name} has no primary, and is not part of the standby")
+            yield PlainProblem(
+                ProblemKind.NO_PRIMARY, (node.name,), f"{node.name} has no primary, and is not part of the standby"
+            )
 
 
 def standby_link_problems(observation: Observation) -> Iterator[Problem]:
@@ -127,7 +134,7 @@ def standby_link_problems(observation: Observation) -> Iterator[Problem]:
             lag = link.standby_lag_seconds
             doing = "lags behind" if link.link_up else "is copying" if link.sync_in_progress else "has no link to"
             age = "its lag is unknown" if lag is None else f"it may lack the writes of the last {lag} s"
-            yield PlainProblem("standby_link", (node.name,), f"{node.name} {doing} the other site; {age}")
+            yield PlainProblem(ProblemKind.STANDBY_LINK, (node.name,), f"{node.name} {doing} the other site; {age}")
 
 
 # Sentinels
@@ -140,13 +147,15 @@ def sentinel_problems(observation: Observation, inventory: Inventory) -> Iterato
         view = observation.of(entry.name).sentinel
         if view is not None:
             yield from (
-                PlainProblem("sentinel_view", (entry.name,), text)
+                PlainProblem(ProblemKind.SENTINEL_VIEW, (entry.name,), text)
                 for text in sentinel_view_problems(entry.name, view, inventory, primaries)
             )
     answering = [entry for entry in inventory.sentinels if observation.of(entry.name).reachable]
     if len(answering) < len(inventory.sentinels) // 2 + 1:
         text = f"only {len(answering)} of {len(inventory.sentinels)} sentinels answer: no failover is possible"
-        yield PlainProblem("no_majority", tuple(entry.name for entry in inventory.sentinels if entry not in answering), text)
+        yield PlainProblem(
+            ProblemKind.NO_MAJORITY, tuple(entry.name for entry in inventory.sentinels if entry not in answering), text
+        )
 
 
 def sentinel_view_problems(name: str, view: SentinelView, inventory: Inventory, primaries: tuple[str, ...]) -> Iterator[str]:

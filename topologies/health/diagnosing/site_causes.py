@@ -4,12 +4,11 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.preconditions import require_promotable
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import Found, PlainProblem, Problem
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import Observation
 from topologies.remedies import Advice, Message, Remedy, advised, as_message
-
-STANDBY_LINK = "standby_link"
 
 
 def both_writable(stack: str, other: str, latest: str | None) -> Message:
@@ -44,7 +43,7 @@ def two_primaries(facts: Facts, _problems: Sequence[Problem]) -> Found:
             advice = tuple(_workable(found.advice, facts.observation, other.observation))
         else:
             advice = (Remedy.DOWN(other.name, first="go to its own machine"),)
-        yield PlainProblem("both_sites_writable", (), found.reason), advice
+        yield PlainProblem(ProblemKind.BOTH_SITES_WRITABLE, (), found.reason), advice
 
 
 def copy_elsewhere(facts: Facts, loss: Problem) -> tuple[Problem, Sequence[Advice]] | None:
@@ -82,7 +81,9 @@ def refusal_to_follow(decision: str, name: str, stack: str, is_outgrown: bool = 
 
 def broken_links(facts: Facts, problems: Sequence[Problem]) -> Found:
     """No `up` of a standby brings its link back while the other site has no primary."""
-    broken, other, stack = [problem for problem in problems if problem.kind == STANDBY_LINK], facts.other_site, facts.stack
+    broken = [problem for problem in problems if problem.kind is ProblemKind.STANDBY_LINK]
+    other = facts.other_site
+    stack = facts.stack
     names, lost = tuple(name for problem in broken for name in problem.nodes), "if that site or its data is lost"
     there = other.observation.nodes if other and other.observation else ()
     keys = max((node.keys for node in there if node.is_primary), default=0)
@@ -94,11 +95,16 @@ def broken_links(facts: Facts, problems: Sequence[Problem]) -> Found:
         if other.latest:
             text = f"neither site takes writes, because the promotion of {other.latest} has not ended"
             ending = _workable([Remedy.PROMOTE(other.latest)], facts.observation, other.observation)
-            yield PlainProblem(STANDBY_LINK, names, text), tuple(ending)
+            yield PlainProblem(ProblemKind.STANDBY_LINK, names, text), tuple(ending)
         else:
             text = f"the other site {other.name} has no primary that answers"
-            yield PlainProblem(STANDBY_LINK, names, text), [Remedy.UP(other.name), Remedy.PROMOTE_WITH_LOSS(stack, when=lost)]
+            yield (
+                PlainProblem(ProblemKind.STANDBY_LINK, names, text),
+                [Remedy.UP(other.name), Remedy.PROMOTE_WITH_LOSS(stack, when=lost)],
+            )
     elif not any(refusals.values()):
         advice = Remedy.UP(stack, first="check the network"), Remedy.PROMOTE_WITH_LOSS(stack, when="if the other site is lost")
         yield from ((problem, advice) for problem in broken)
-    yield from ((PlainProblem(STANDBY_LINK, (name,), found.reason), found.advice) for name, found in refusals.items() if found)
+    for name, refusal in refusals.items():
+        if refusal:
+            yield PlainProblem(ProblemKind.STANDBY_LINK, (name,), refusal.reason), refusal.advice

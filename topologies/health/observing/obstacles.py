@@ -7,7 +7,7 @@ from topologies.servers.timeouts import ROLE_WATCHER_TIMEOUTS
 
 
 class Obstacle(StrEnum):
-    """The values are labels of a metric and kinds of problems in `--json`."""
+    """The values are labels of a metric."""
 
     MAXCLIENTS = "maxclients"
     SCRIPT = "script"

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from topologies.errors import CheckFailed, NotOurs, ToolkitError, Unreachable
 from topologies.health.diagnosing.diagnosis import diagnose_servers
+from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.gather import try_writes, with_ages
 from topologies.health.observing.drift import settings_drift
@@ -122,7 +123,7 @@ def converge(
     await_endpoints(access, report)
     update_standby(access, observation, report)
     for cause in diagnose_servers(observation, access.inventory, refusals).causes:  # what only the user can fix
-        if not (cause.problems[0].kind == "closed" and _is_restored_next(observation, access.inventory)):
+        if not (cause.problems[0].kind is ProblemKind.CLOSED and _is_restored_next(observation, access.inventory)):
             report(cause.message)
     return ConvergeResult((*changes, *settled), time.monotonic() - started, observation)
 
