@@ -49,7 +49,7 @@ def main(arguments: list[str]) -> int:
             else:
                 provide_image(client, image, say)
     except ToolkitError as error:
-        print(f"error: {error}", file=sys.stderr)
+        print(f"error: {error!s}", file=sys.stderr)
         return error.exit_code
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED

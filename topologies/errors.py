@@ -6,7 +6,7 @@ The codes: 0 as declared; 10 objective missed or check failed; 20 unknown (could
 
 from enum import IntEnum
 
-from topologies.remedies import Advice, Message, Part, advised, as_message, joined
+from topologies.remedies import Advice, Message, Part, advised, joined
 
 
 class ExitCode(IntEnum):
@@ -30,20 +30,27 @@ class ToolkitError(Exception):
 
     def __init__(self, *parts: Part) -> None:
         """The message is made of texts, other errors, and advice such as `Remedy.UP(stack)`."""
-        super().__init__(advised(*parts))
+        self.message = advised(*parts)
+        super().__init__(self.message.text)
 
     @property
     def advice(self) -> tuple[Advice, ...]:
-        return as_message(self).advice
+        return self.message.advice
 
     @property
-    def explanation(self) -> Message:
+    def final_message(self) -> Message:
         """What a command says if it ends with this error."""
-        return advised(self)
+        return self.message
+
+    @property
+    def explanation(self) -> str:
+        """The text of `final_message`."""
+        return self.final_message.text
 
     def add(self, *parts: Part) -> None:
         """Append to the message."""
-        self.args = (advised(self, *parts),)
+        self.message = advised(self.message, *parts)
+        self.args = (self.message.text,)
 
 
 class CheckFailed(ToolkitError):
@@ -73,9 +80,9 @@ class InvalidInput(ToolkitError):
 
     exit_code = ExitCode.INVALID
 
-    def __init__(self, message: str, problems: tuple[str, ...] = ()) -> None:
+    def __init__(self, message: str | Message, problems: tuple[str | Message, ...] = ()) -> None:
         super().__init__(joined("\n  - ", (message, *problems)))
-        self.problems = problems
+        self.problems = tuple(map(str, problems))
 
 
 class Unreachable(ToolkitError):

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from pulumi.dynamic import CheckFailure, CheckResult, CreateResult, DiffResult, ReadResult, ResourceProvider, UpdateResult
 
 from topologies.errors import CheckFailed, InvalidInput
+from topologies.remedies import Message
 from topologies.stack.consent import has_consent
 from topologies.stack.pulumi_cli.failure_log import record
 from topologies.stack.pulumi_cli.provider_errors import use_plain_errors
@@ -52,10 +53,13 @@ class CredentialsProvider(_Provider):
         reasons = {name: look(_olds, _news) for name, look in looks.items()}
         # Without the name of the input, Pulumi does not print its value.
         reasons[""] = _outdated(_olds, _news) if _olds and "settings" in _news else None
-        for reason in filter(None, reasons.values()):
-            record(InvalidInput(reason))
+        failures = []
+        for name, reason in reasons.items():
+            if reason:
+                record(InvalidInput(reason))
+                failures.append(CheckFailure(name, str(reason)))
         threading.Thread(target=_load_early, daemon=True).start()
-        return CheckResult(_news, [CheckFailure(name, reason) for name, reason in reasons.items() if reason])
+        return CheckResult(_news, failures)
 
     def create(self, props: dict[str, Any]) -> CreateResult:
         return CreateResult(id_="credentials", outs=_credentials(props, _kept(props)))
@@ -96,7 +100,7 @@ def _home(name: str | None) -> "PulumiStack":
     return PulumiStack(name, Workspace(Path.cwd()))
 
 
-def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
+def _outdated(olds: dict[str, Any], news: dict[str, Any]) -> str | Message | None:
     """Why the settings of this clone must not be deployed."""
     from topologies.stack.deployed_settings import Deployed, of_credentials, refusal  # noqa: PLC0415
     from topologies.stack.stack_config import StackConfig  # noqa: PLC0415
@@ -126,7 +130,7 @@ def _renamed(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
     )
 
 
-def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | None:
+def _agent_elsewhere(olds: dict[str, Any], news: dict[str, Any]) -> str | Message | None:
     """Why this machine cannot have the backup agent."""
     from topologies.docker.engine.agent_engine import agent_elsewhere  # noqa: PLC0415
     from topologies.stack.absent_hosts import forgotten_hosts  # noqa: PLC0415

@@ -209,55 +209,75 @@ def as_json(advice: Iterable[Advice], options: Sequence[str] = ()) -> list[dict[
     ]
 
 
-class Message(str):
-    """A text that keeps the advice which it shows. An f-string would drop that, so build longer ones with `advised`.
+@dataclass(frozen=True)
+class Message:
+    """A text with the advice that it shows. `reason` is the text before the first advice.
 
-    `reason` is the text before the first advice.
+    Build longer ones with `advised`. mypy rejects a message in an f-string, which would drop the advice.
     """
 
-    advice: tuple[Advice, ...] = ()
-    reason: str = ""
+    text: str
+    advice: tuple[Advice, ...]
+    reason: str
+
+    def __str__(self) -> str:
+        return self.text
+
+    def __bool__(self) -> bool:
+        return bool(self.text)
 
     @classmethod
-    def showing(cls, text: str, advice: Iterable[Advice], reason: str | None = None) -> "Message":
+    def showing(cls, text: str, advice: Iterable[Advice]) -> "Message":
         """A message from a text that shows `advice` already."""
-        message = cls(text)
-        message.advice, message.reason = tuple(advice), text if reason is None else reason
-        return message
+        return cls(text, tuple(advice), reason=text)
 
     def located(self, stack: str | None, options: Sequence[str]) -> "Message":
         """The same message with commands that find the stack of the running one. Deep code knows neither name nor place."""
-        text, advice = str(self), [step.for_stack(stack) for step in self.advice]
+        text = self.text
+        advice = tuple(step.for_stack(stack) for step in self.advice)
         for before, after in zip(self.advice, advice, strict=True):
             text = text.replace(f"`{before.command()}`", f"`{after.command(options)}`")
-        return Message.showing(text, advice, self.reason)
+        return Message(text, advice, self.reason)
 
 
-Part = str | Advice | BaseException
+Part = str | Message | Advice | BaseException
 
 
 def as_message(part: Part) -> Message:
     if isinstance(part, Advice):
-        return Message.showing(str(part), (part,), reason="")
-    shown = part.args[0] if isinstance(part, BaseException) and part.args else part
-    return shown if isinstance(shown, Message) else Message.showing(str(part), ())
+        return Message(str(part), (part,), reason="")
+    message = getattr(part, "message", part)  # of a ToolkitError
+    if isinstance(message, Message):
+        return message
+    return Message.showing(str(part), ())
 
 
 def advised(*parts: Part) -> Message:
     """Join texts, errors and advice into one message. The first advice continues the sentence, and others begin a new one."""
-    text, reason, advice, previous = "", "", list[Advice](), None
+    text = ""
+    reason = ""
+    advice: list[Advice] = []
+    previous = None
     for part in parts:
         message = as_message(part)
         if isinstance(part, Advice) and isinstance(previous, Advice):
-            text += f". {message[0].upper()}{message[1:]}"
+            text += f". {message.text[0].upper()}{message.text[1:]}"
+        elif isinstance(part, Advice) and text[-1:].strip():
+            text += f"; {message.text}"
         else:
-            text += f"; {message}" if isinstance(part, Advice) and text[-1:].strip() else message
-        reason += "" if advice else message.reason
+            text += message.text
+        if not advice:
+            reason += message.reason
         advice += message.advice
         previous = part
-    return Message.showing(text, advice, reason)
+    return Message(text, tuple(advice), reason)
 
 
 def joined(separator: str, parts: Iterable[Part]) -> Message:
     """`separator.join` for messages and errors."""
-    return advised(*[word for part in parts for word in (separator, as_message(part))][1:])
+    pieces: list[Part] = []
+    for part in parts:
+        if pieces:
+            pieces.append(separator)
+        pieces.append(as_message(part))
+    return advised(*pieces)

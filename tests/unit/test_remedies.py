@@ -124,3 +124,11 @@ def test_a_refusal_ends_with_a_line_of_json(arguments, variable, monkeypatch, ca
         "exit_code": 10,
         "advice": [{"command": UP, "gives_up_data": False, "gives_up": None, "when": None, "first": "make room"}],
     }
+
+
+def test_what_programs_read_from_an_error_is_plain_text():
+    error = InvalidInput("refused:", (advised("a", Remedy.UP("shop")),))
+    text = f"refused:\n  - a; run `{UP}`"
+    assert error.args == (text,)
+    assert error.explanation == text
+    assert error.problems == (f"a; run `{UP}`",)

@@ -44,7 +44,7 @@ def _with_stopped_move(fleet: Fleet, facts: Facts) -> Facts:
     try:
         move = journal.stopped_move()
     except ToolkitError as error:
-        return replace(facts, notes=(*facts.notes, f"it is unknown whether a move of slots has stopped: {error}"))
+        return replace(facts, notes=(*facts.notes, f"it is unknown whether a move of slots has stopped: {error!s}"))
     return replace(facts, stopped_move=f"a move of slots ({move.goal}), begun at {move.since}, has stopped") if move else facts
 
 

@@ -28,7 +28,7 @@ from topologies.commands._vocabulary import hide_former_spellings
 from topologies.docker.engine.docker_context import use_docker_context
 from topologies.errors import ExitCode, ToolkitError
 from topologies.paths import state_folder
-from topologies.remedies import Advice, as_message
+from topologies.remedies import Advice, Message, as_message
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.program_project import ProgramProject
 from topologies.stack.program_state import SAVE
@@ -155,7 +155,7 @@ def exit_code(
             sys.stdout.flush()
     except ToolkitError as error:
         log.error("%s: %s", type(error).__name__, error)
-        return report(error.explanation.located(next(iter(_named_stacks), None), _locating_options), error.exit_code)
+        return report(error.final_message.located(next(iter(_named_stacks), None), _locating_options), error.exit_code)
     except typer.TyperException as error:
         message = error.format_message().rstrip(".")
         return report(message if message.startswith("Usage:") else f"{message}; see {name} --help", ExitCode.USAGE)
@@ -207,13 +207,13 @@ def _invoke(app: typer.Typer, arguments: Sequence[str], name: str) -> int:
     return int(ended) if isinstance(ended, int) else ExitCode.OK
 
 
-def _report(message: str, code: ExitCode, as_json: bool) -> int:
+def _report(message: str | Message, code: ExitCode, as_json: bool) -> int:
     if os.environ.get(DEBUG):
         traceback.print_exc()
-    make_console(stderr=True).print(message, style="red" if code != ExitCode.INTERRUPTED else None)
+    make_console(stderr=True).print(str(message), style="red" if code != ExitCode.INTERRUPTED else None)
     if as_json:
         print(
-            json.dumps({"error": message, "exit_code": int(code), "advice": advice_as_json(as_message(message).advice)}),
+            json.dumps({"error": str(message), "exit_code": int(code), "advice": advice_as_json(as_message(message).advice)}),
             file=sys.stderr,
         )
     return code

@@ -20,6 +20,7 @@ from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import observe_fleet
 from topologies.operations.rotation.old_password_use import old_password_use
 from topologies.operations.rotation.progress import authority_warning, describe
+from topologies.remedies import Message
 from topologies.servers.node_connections import Fleet
 from topologies.spec.engine_versions import version_notes
 from topologies.stack.inventory import Access, Inventory
@@ -68,7 +69,7 @@ def _hints(stack: Stack, fleet: Fleet, inventory: Inventory) -> tuple[str, ...]:
     )
 
 
-def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[str, ...]:
+def _returned_hosts(stack: Stack, inventory: Inventory) -> tuple[Message, ...]:
     if not any(host.drained for host in inventory.declared.hosts.values()):
         return ()
     from topologies.provision.lifecycle.old_copies import returned_hosts  # noqa: PLC0415 - slow, and not every stack needs it

@@ -249,7 +249,7 @@ def heal(stack: StackOption) -> ExitCode:
         removed = remove_leftover_keys(access)
     for name, answer in removed.items():
         if isinstance(answer, ToolkitError):
-            console.print(f"keys of drills on {name} are left: {answer}")
+            console.print(f"keys of drills on {name} are left: {answer!s}")
         elif answer:
             console.print(f"{plural(answer, 'key')} of drills on {name}: removed")
     if not done and not any(removed.values()):

@@ -81,7 +81,7 @@ def merge(
             except InvalidInput as error:
                 is_incomplete = True
                 reports.append(_as_data(kept) | {"error": str(error)})
-                lines.append(advised(f"{kept.name} cannot be merged: {error}", _discard(inventory, [kept])))
+                lines.append(advised(f"{kept.name} cannot be merged: ", error, _discard(inventory, [kept])).text)
                 continue
             except CheckFailed as error:  # older folders must wait, or their values would win
                 done = "".join(f"{line}\n" for line in lines)

@@ -83,7 +83,7 @@ def known_stacks() -> tuple[list[Stack], list[Row]]:
         try:
             stacks |= {stack.name: stack for stack in project.stacks()}
         except ToolkitError as error:
-            unreadable.append(Row("", str(project.folder), StackState.UNKNOWN, f"unknown: {error}"))
+            unreadable.append(Row("", str(project.folder), StackState.UNKNOWN, f"unknown: {error!s}"))
     return [stacks[name] for name in sorted(stacks)], unreadable
 
 
@@ -95,7 +95,7 @@ def rows_of(stacks: list[Stack]) -> list[Row]:
         try:
             by_engine.setdefault(_engine(stack), []).append(stack)
         except ToolkitError as error:
-            rows.append(Row(stack.name, str(stack.project.folder), StackState.UNKNOWN, f"unknown: {error}"))
+            rows.append(Row(stack.name, str(stack.project.folder), StackState.UNKNOWN, f"unknown: {error!s}"))
     for engine, group in by_engine.items():
         use_endpoint(engine)
         with ThreadPoolExecutor(AT_ONCE) as pool:
@@ -152,7 +152,7 @@ def row_of(stack: Stack) -> Row:
     except NoStack:
         return row
     except (ToolkitError, DockerException) as error:
-        return replace(row, state=StackState.UNKNOWN, verdict=f"unknown: {error}")
+        return replace(row, state=StackState.UNKNOWN, verdict=f"unknown: {error!s}")
     return replace(row, state=verdict.state, verdict=verdict.line)
 
 

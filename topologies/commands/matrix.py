@@ -58,7 +58,7 @@ def measure(topology: str, policy: Policy, drills: Sequence[str], workloads: Seq
             try:
                 journal = run_unlocked(stack.access, request, lambda _line: None)
             except ToolkitError as error:  # the results of the other drills are kept, and the exit code is 20
-                console.print(f"  {drill}: refused: {error}")
+                console.print(f"  {drill}: refused: {error!s}")
                 continue
             if journal.interrupted:
                 raise KeyboardInterrupt

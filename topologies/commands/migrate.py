@@ -195,7 +195,7 @@ def stack_problems(source: Source, stack: Stack) -> list[str]:
         access = stack.access()
     except ToolkitError:  # `redis-topologies up` comes next, and reports what keeps it from deploying
         return []
-    return [f"`run` would refuse the stack as it is now: {problem}" for problem in foresee_stack_problems(source, access)]
+    return [f"`run` would refuse the stack as it is now: {problem!s}" for problem in foresee_stack_problems(source, access)]
 
 
 def describe_source(source: Source, facts: SourceFacts) -> str:

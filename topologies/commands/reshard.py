@@ -34,7 +34,7 @@ from topologies.operations.reshard.readiness import refusing_targets
 from topologies.operations.reshard.slot_plan import Measure, total
 from topologies.operations.reshard.throttle import Limits
 from topologies.provision.lifecycle.confirmation import confirm
-from topologies.remedies import joined
+from topologies.remedies import Message, joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import RESHARD
@@ -133,7 +133,7 @@ def _include_dissolved_shards(access: Access, is_dry_run: bool) -> None:
         refound_shards(access, report)
 
 
-def _refusals(access: Access, proposal: Proposal) -> tuple[str, ...]:
+def _refusals(access: Access, proposal: Proposal) -> tuple[str | Message, ...]:
     """Targets that refuse writes. `propose` leaves them out, because `up` previews a move before it has repaired them."""
     with Fleet(access, access.inventory.data_nodes) as fleet:
         return refusing_targets(fleet, proposal.moves, access.inventory.stack)
@@ -210,7 +210,7 @@ def plan_json(proposal: Proposal) -> dict[str, Any]:
             for size in [total([move], proposal.sizes)]
         ],
         "emptied": proposal.emptied,
-        "problems": proposal.problems,
+        "problems": [str(problem) for problem in proposal.problems],
     }
 
 

@@ -69,7 +69,7 @@ def publish(stack: Stack, access: Access, name: str, report: Callable[[str], Non
     try:
         publish_primary(stack, inventory, name)
     except ToolkitError as error:
-        report(f"the output `connection` still leads to {inventory.published_primary}: {error}; {again} publishes {name}")
+        report(f"the output `connection` still leads to {inventory.published_primary}: {error!s}; {again} publishes {name}")
         return False
     report("the url of the output `connection` leads there; give it to applications that hold the old one")
     return True

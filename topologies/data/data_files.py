@@ -110,7 +110,7 @@ def _listed_in(manifest: Path) -> DataFiles:
     try:
         lines = parse_manifest(text)
     except BadManifest as error:
-        raise InvalidInput(f"{manifest} is damaged: {error}") from None
+        raise InvalidInput(f"{manifest} is damaged: {error!s}") from None
     if unknown := next((line for line in lines if line.kind not in ("b", "i", "h")), None):
         raise InvalidInput(f"{manifest} is damaged: {unknown.name} has the unknown type {unknown.kind}")
     paths = []

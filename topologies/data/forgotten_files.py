@@ -92,7 +92,7 @@ def _run(inventory: Inventory, client: Any, volume: str, script: str, writes: bo
     try:
         return run_container(client, _helper(inventory, client, volume, script, writes)).decode()
     except (ContainerFailed, DockerException) as error:
-        raise Unreachable(f"the volume {volume} at {client.api.address} cannot be opened: {error}") from None
+        raise Unreachable(f"the volume {volume} at {client.api.address} cannot be opened: ", error) from None
 
 
 def _helper(inventory: Inventory, client: Any, volume: str, script: str, writes: bool = False) -> ContainerDescription:

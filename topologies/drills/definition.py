@@ -11,7 +11,7 @@ from topologies.drills.judge.objectives import backup_objectives, policy_of
 from topologies.drills.load.process_settings import Mode
 from topologies.errors import InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.failover_time import FaultKind
 from topologies.spec.fields.backup import REST
@@ -150,7 +150,7 @@ class Drill(_Model):
         data = {**self.model_dump(exclude={"per_topology"}, exclude_unset=True), **self.per_topology[topology]}
         return _validate(data, f"{self.name} on {topology}")
 
-    def misfit(self, inventory: Inventory) -> str | None:
+    def misfit(self, inventory: Inventory) -> str | Message | None:
         """Why this drill cannot run on a stack, or None if it can."""
         stack = inventory.stack
         if inventory.topology not in self.topologies:
@@ -164,7 +164,7 @@ class Drill(_Model):
             return f"{self.name} needs replication.failover_on_crash, which brings no writes back on {stack}; run crash-restart"
         return self._missing_feature(inventory)
 
-    def _missing_feature(self, inventory: Inventory) -> str | None:
+    def _missing_feature(self, inventory: Inventory) -> str | Message | None:
         if self.fault.do == "kill-endpoint" and not inventory.endpoints:
             return f"{self.name} needs an endpoint, and {inventory.stack} has none; add `endpoint: {{}}` to its spec"
         if self.fault.do == "enable-tls":
@@ -183,7 +183,7 @@ class Drill(_Model):
             return f"{self.name} keeps the published ports, and {inventory.stack} has so many shards that TLS needs others"
         return None
 
-    def _missing_hosts(self, inventory: Inventory) -> str | None:
+    def _missing_hosts(self, inventory: Inventory) -> str | Message | None:
         """Why the loss of a host or zone cannot be tried, or None."""
         hosts, zones = len(inventory.docker_hosts), len(set(inventory.zones.values()))
         if hosts == 1:

@@ -38,7 +38,7 @@ def remove_own_kept_files(access: Access, earlier: Collection[str]) -> Iterator[
             else:
                 delete_folder(access.inventory, kept)
     except ToolkitError as error:
-        yield f"Files that nodes have kept could not be compared with the stack: {error}; {advice}."
+        yield f"Files that nodes have kept could not be compared with the stack: {error!s}; {advice}."
 
 
 def _unreviewed(access: Access) -> str:

@@ -175,7 +175,7 @@ class RepetitionRun:
         try:
             changes = update_stack(origin_of(self.access))
         except ToolkitError as error:
-            self.problems.append(f"repetition {self.number}: {error}")
+            self.problems.append(f"repetition {self.number}: {error!s}")
             return
         self.history.add(Note(self.load.clock.now(), f"another `pulumi up`: {changes}"))
         self.notes.append(f"Another `pulumi up` after the last run: {changes}.")
@@ -250,7 +250,7 @@ class RepetitionRun:
                 self.fault.heal()
             except ToolkitError as error:
                 heal = Remedy.HEAL_DRILL(self.access.inventory.stack)
-                self.problems.append(advised(f"{self.fault.name} could not be healed: ", error, heal))
+                self.problems.append(advised(f"{self.fault.name} could not be healed: ", error, heal).text)
 
 
 def wait_until_steady(access: Access, seconds: float, report_progress: Report, settle_seconds: float = 0.0) -> str | None:

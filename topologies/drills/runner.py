@@ -187,12 +187,12 @@ class DrillRunner:
         except OSError as error:
             self._problems.append(f"repetition {number}: the history cannot be written: {error.strerror}")
         except (ToolkitError, redis.RedisError) as error:
-            self._problems.append(f"repetition {number}: {error}")
+            self._problems.append(f"repetition {number}: {error!s}")
         if self._problems:  # its clients may have ended before they could remove what they wrote
             found = remove_leftover_keys(self._access, TIDY_SECONDS)
             left = [name for name, answer in found.items() if isinstance(answer, ToolkitError)]
             heal = Remedy.HEAL_DRILL(self._access.inventory.stack, when="to remove them")
-            self._notes += [f"Keys of the drill may be left on {', '.join(left)}; {heal}"] if left else []
+            self._notes += [f"Keys of the drill may be left on {', '.join(left)}; {heal!s}"] if left else []
 
     def _break_and_heal(self, number: int, history: HistoryFile) -> None:
         observation = steady_state.require_steady(self._access)
@@ -261,7 +261,7 @@ class DrillRunner:
         try:
             hand_back(self._access, published, self._report_progress)
         except ToolkitError as error:
-            self._notes.append(f"{published} could not take the role of primary back: {error}")
+            self._notes.append(f"{published} could not take the role of primary back: {error!s}")
 
     def _spread_primaries(self) -> None:
         """Spread the primaries again if failovers have left the majority dependent on one Docker host.
@@ -273,7 +273,7 @@ class DrillRunner:
             try:
                 spread_primaries(self._access, self._report_progress)
             except ToolkitError as error:
-                self._notes.append(f"The primaries could not be spread over the hosts again: {error}")
+                self._notes.append(f"The primaries could not be spread over the hosts again: {error!s}")
 
     def _start_history(self, load: LoadProcesses, history: HistoryFile) -> None:
         """Write the first record, once: all repetitions share one clock origin."""

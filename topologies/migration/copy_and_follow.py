@@ -30,7 +30,7 @@ from topologies.migration.source_server import SourceConnection
 from topologies.migration.stream_commands import StartAgain
 from topologies.migration.target import stack_as_source, stack_as_target
 from topologies.operations.converge.closed_nodes import close_nodes, closed_purposes, telling_what_stays_closed
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.capacity import read_capacity
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import data_memory_bytes, info_fields, text
@@ -83,7 +83,7 @@ def copy_source(
                 except (StartAgain, TargetMoved) as error:
                     if beginning == MOST_BEGINNINGS:
                         raise
-                    say(f"starting again: {error}")
+                    say(f"starting again: {error!s}")
     raise AssertionError
 
 
@@ -106,7 +106,7 @@ def resumed(record: Record, access: Access, say: Report, report: Watch) -> Itera
         flows.close()
 
 
-def foresee_stack_problems(source: Source, access: Access) -> Iterator[str]:
+def foresee_stack_problems(source: Source, access: Access) -> Iterator[str | Message]:
     """Why `run` would refuse a stack as it is now."""
     stack = access.inventory.stack
     if (record := read_record(stack)) and record.state == "moved":
@@ -147,7 +147,7 @@ def _require_other_servers(source: Source, access: Access, shards: TargetShards)
                 )
 
 
-def has_taken_over(record: Record, stack: str) -> str:
+def has_taken_over(record: Record, stack: str) -> Message:
     return advised(
         f"stack {stack} has taken over from {record.source.primaries[0]} already",
         Remedy.CONFIRM_MIGRATION(stack, when="to end that"),
@@ -168,7 +168,7 @@ def _begin(source: Source, access: Access, replace: bool, again: bool, say: Repo
                 say("going on where an earlier run stopped")
                 return flows
         except StartAgain as error:
-            say(f"starting again: {error}")
+            say(f"starting again: {error!s}")
         flows.close()
     stack = access.inventory.stack
     has_begun = _is_closed_for(access, source)
@@ -242,7 +242,7 @@ def _present_targets(access: Access, say: Report) -> TargetShards:
             return find_targets(access)
         except Unreachable as error:
             if not said:
-                say(f"retrying: {error}")
+                say(f"retrying: {error!s}")
             said = True
             if not wait.pause(error):
                 raise
@@ -263,7 +263,7 @@ def _connect(source: Source, access: Access, say: Report, report: Watch) -> tupl
     try:
         return connect(source, is_mirrored=False), None
     except ReplicationRefused as error:
-        say(f"{error}\nreading its keys instead, and each one again when the source reports that it has changed")
+        say(f"{error!s}\nreading its keys instead, and each one again when the source reports that it has changed")
     mirror = open_mirror(stack, engine, source)
     mirror.await_complete(lambda keys: report(Status("reading the keys of the source", keys=keys)))
     return connect(mirror.source, is_mirrored=True), mirror

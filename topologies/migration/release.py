@@ -99,7 +99,8 @@ def source_to_release(stack: str, record: Record) -> Iterator[SourceWrites]:
 def _not_released(stack: str, error: ToolkitError) -> CheckFailed:
     relay = str(relay_containers(stack, TO_STACK)[1].name)
     return CheckFailed(
-        f"the source of the migration into stack {stack} may still refuse writes: {error}. Run the same command again when that "
-        "is solved",
+        f"the source of the migration into stack {stack} may still refuse writes: ",
+        error,
+        ". Run the same command again when that is solved",
         Remedy.DOCKER(None, "rm", "--force", relay, when="if you do not need the source any more", then="the same command again"),
     )

@@ -247,7 +247,7 @@ def _primary_of(replica: SourceServer, fields: Mapping[str, str], login: Login) 
         raise
     except Unreachable as error:
         advice = "name the address at which this machine reaches its primary"
-        raise Unreachable(f"{replica} is a replica: {advice} ({error})") from None
+        raise Unreachable(f"{replica} is a replica: {advice} (", error, ")") from None
     if found.get("role") == "slave":
         raise CheckFailed(f"{replica} is a replica of {primary}, and that is one too; name the primary")
     return primary, found

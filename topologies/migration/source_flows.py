@@ -134,7 +134,7 @@ class Flows:
                 if self.is_compared:
                     return self.compared
             except Unreachable as error:
-                self._say(f"comparing again when that is over: {error}")
+                self._say(f"comparing again when that is over: {error!s}")
                 self.catch_up()
         raise CheckFailed("servers failed again and again while their data was compared; run the same command again")
 

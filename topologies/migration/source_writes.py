@@ -201,7 +201,7 @@ class SourceWrites:
     def disconnect_clients(self, report: Report) -> None:
         """Close the connections of applications, so that they reconnect. Raises nothing: the writes have moved already."""
         for name, error in self._ask_each(self._primaries, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes").items():
-            report(f"the clients of {name} were not disconnected ({error}): they read outdated data until they reconnect")
+            report(f"the clients of {name} were not disconnected ({error!s}): they read outdated data until they reconnect")
 
     @contextmanager
     def own_user(self, login: Login) -> Iterator[Login]:
@@ -223,7 +223,7 @@ class SourceWrites:
         delete = ("ACL", "DELUSER", OWN_USER)
         failed = self._ask_each(names, *delete)
         if left := self._ask_each(failed, *delete):  # the server may have closed an idle connection; this opens a new one
-            where = ", ".join(f"{name} ({error})" for name, error in left.items())
+            where = ", ".join(f"{name} ({error!s})" for name, error in left.items())
             raise Unreachable(
                 f"the user {OWN_USER}, who has all rights, may be left on {where}: run `{' '.join(delete)}` there, then the "
                 "same command again" + (f". Before that: {earlier}" if isinstance(earlier, Exception) else "")

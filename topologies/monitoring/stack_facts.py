@@ -7,7 +7,6 @@ from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.facts import Facts
 from topologies.monitoring.notifications import Notifications, OlderRelease, Silence, State
 from topologies.monitoring.receivers import HEARTBEAT
-from topologies.remedies import as_message
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.util.dates import day
 
@@ -16,14 +15,14 @@ def add_monitoring(facts: Facts) -> Facts:
     try:
         docker_client(LOCAL_HOST)
     except Unreachable as error:
-        return replace(facts, notes=(*facts.notes, f"the state of monitoring is unknown: {error}"))
+        return replace(facts, notes=(*facts.notes, f"the state of monitoring is unknown: {error!s}"))
     try:
         return add_state(facts, Notifications(facts.stack).state())
     except ToolkitError as error:
         # A stack on several hosts may be watched from another machine.
         if facts.inventory.is_on_hosts or isinstance(error, OlderRelease):
-            return replace(facts, notes=(*facts.notes, f"the state of monitoring is unknown on this machine: {error}"))
-        return replace(facts, unwatched=as_message(error).reason)
+            return replace(facts, notes=(*facts.notes, f"the state of monitoring is unknown on this machine: {error!s}"))
+        return replace(facts, unwatched=error.message.reason)
 
 
 def add_state(facts: Facts, state: State) -> Facts:

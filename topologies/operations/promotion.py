@@ -24,7 +24,7 @@ from topologies.operations.standby.site import Site, answering, foreign_source, 
 from topologies.operations.standby.source import Source
 from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of
 from topologies.operations.switchover import CATCH_UP_SECONDS, CONFIRM_SECONDS, POLL_SECONDS
-from topologies.remedies import Advice, Remedy, advised
+from topologies.remedies import Advice, Message, Remedy, advised
 from topologies.servers.node_connections import Command, Fleet, Link
 from topologies.servers.replies import Replication, server_info, text
 from topologies.stack.inventory import Access
@@ -175,7 +175,7 @@ def _drain(source: Source, successor: Link, stack: str) -> float:
             if address == primary:
                 _catch_up(successor, source.info(primary).replication, PAUSED_SECONDS, unchanged)
         if list(source.primaries(needs_all_nodes=True)) != [primary]:
-            raise CheckFailed(f"the source has just failed over. {unchanged}")
+            raise CheckFailed("the source has just failed over. ", unchanged)
         undo.pop_all()
     return began
 
@@ -234,7 +234,7 @@ def _other_site(access: Access, records: dict[str, Record]) -> Site:
     return other
 
 
-def obstacle(new: Observation, old: Observation, both: TwoPrimaries) -> str | None:
+def obstacle(new: Observation, old: Observation, both: TwoPrimaries) -> str | Message | None:
     """Why `old` must not become the standby of `new`: it may have the data that counts. Pure."""
     if not (new.is_standby or old.is_standby or both.latest == new.stack) and any(node.keys for node in old.nodes):
         return both.message
@@ -314,7 +314,7 @@ def _replication(link: Link) -> Replication:
     return server_info(text(link.ask("INFO", "server", "replication"))).replication
 
 
-def _catch_up(follower: Link, goal: Replication, seconds: float, remedy: str) -> None:
+def _catch_up(follower: Link, goal: Replication, seconds: float, remedy: str | Message) -> None:
     """Wait until `follower` has reached the offset of `goal`. Raises CheckFailed."""
 
     def missing() -> str | None:

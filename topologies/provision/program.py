@@ -48,7 +48,7 @@ from topologies.provision.resources.provider_engine import bind_to_engine, warn_
 from topologies.provision.resources.running_program import running_home, running_settings
 from topologies.provision.resources.stack_images import with_images
 from topologies.provision.resources.topology import Topology, TopologyArgs
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.security import rotation_phases
 from topologies.spec.checks import check
 from topologies.spec.fields.stack import Spec
@@ -89,7 +89,7 @@ STRICT = "REDIS_TOPOLOGIES_STRICT"
 class PlanRefused(InvalidInput):
     """The plan does not fit what exists on the engine; nothing was changed."""
 
-    def __init__(self, stack: str, reasons: tuple[str, ...]) -> None:
+    def __init__(self, stack: str, reasons: tuple[str | Message, ...]) -> None:
         super().__init__(f"stack {stack} was not changed, because:", reasons)
 
 
@@ -395,7 +395,7 @@ def _images_as_planned(plan: Plan, states: Iterable[EngineState], engines: Mappi
     return images
 
 
-def _refuse(stack: str, reasons: tuple[str, ...]) -> None:
+def _refuse(stack: str, reasons: tuple[str | Message, ...]) -> None:
     if reasons:
         raise PlanRefused(stack, reasons)
 

@@ -23,7 +23,7 @@ from topologies.health.diagnosing.problem_types import (
     shorten,
 )
 from topologies.operations.converge.actions import Action, Word
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.repair.problem_types import (
     ClusterProblem,
     ForeignNode,
@@ -88,7 +88,7 @@ def plan_repair(
         _why_untouched(one, stack) for one in problems if isinstance(one, UnreachableNode | ForeignNode) and one not in hung
     ]
     if any(isinstance(problem, ForeignNode) for problem in problems):
-        return RepairPlan((), tuple(held_back))
+        return RepairPlan((), tuple(map(str, held_back)))
     leaderless = [problem for problem in problems if isinstance(problem, SlotsWithoutPrimary)]
     considered: Sequence[RepairableProblem] = [*hung, *leaderless] if leaderless else problems
     steps: list[Step] = []
@@ -103,7 +103,7 @@ def plan_repair(
     needs_writes = any(ORDER.index(step.stage) > ORDER.index("roles") for step in steps)
     if idle and needs_writes and inventory.declared.replication.min_replicas_to_write:
         steps.append(Step("roles", f"primaries need replicas to accept writes, so that role goes to {', '.join(idle)}"))
-    return RepairPlan(tuple(sorted(steps, key=lambda step: ORDER.index(step.stage))), tuple(held_back))
+    return RepairPlan(tuple(sorted(steps, key=lambda step: ORDER.index(step.stage))), tuple(map(str, held_back)))
 
 
 def plan_convergence(diagnosis: Diagnosis, stack: str) -> RepairPlan:
@@ -115,10 +115,10 @@ def plan_convergence(diagnosis: Diagnosis, stack: str) -> RepairPlan:
         if cause.advice == (Remedy.UP(stack),) and cause.problems[0].kind is not ProblemKind.CONTAINER_DRIFT and not is_silent
     ]
     step = Step("converge", "roles, replication, users and parameters are set as declared")
-    return RepairPlan((step,) if own else (), tuple(cause.message for cause in diagnosis.causes if cause not in own))
+    return RepairPlan((step,) if own else (), tuple(cause.message.text for cause in diagnosis.causes if cause not in own))
 
 
-def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str:
+def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str | Message:
     if isinstance(problem, UnreachableNode):
         return advised(problem.text, Remedy.UP(stack, when="to start it"))
     return (
@@ -127,7 +127,7 @@ def _why_untouched(problem: UnreachableNode | ForeignNode, stack: str) -> str:
     )
 
 
-def _why_held_back(problem: RepairableProblem, stack: str, accept_loss: bool) -> str | None:
+def _why_held_back(problem: RepairableProblem, stack: str, accept_loss: bool) -> str | Message | None:
     """Why nothing is done about a problem; None when something is."""
     if isinstance(problem, LibraryDifference) and problem.is_ambiguous:
         return f"{problem.text}. Load the right version with FUNCTION LOAD REPLACE on every primary"
@@ -143,7 +143,7 @@ def _why_held_back(problem: RepairableProblem, stack: str, accept_loss: bool) ->
     return None
 
 
-def _why_not_promoted(problem: SlotsWithoutPrimary, stack: str) -> str | None:
+def _why_not_promoted(problem: SlotsWithoutPrimary, stack: str) -> Message | None:
     """Why a replica takes over only with consent; None when it holds the newest copy that exists."""
     lacks = f"the writes that {problem.replicas[0][0]} lacks"
     if not problem.is_replaced:

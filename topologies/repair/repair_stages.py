@@ -287,7 +287,7 @@ class _ClusterRepair:
         except ToolkitError as error:
             if stage not in WITHOUT_LOCK:
                 raise
-            self._report(f"continuing without the lock: {error}")
+            self._report(f"continuing without the lock: {error!s}")
             yield
             return
         is_own = state.entry is None
@@ -299,7 +299,7 @@ class _ClusterRepair:
             try:
                 self._journal.unlock(delete=is_own)
             except ToolkitError as error:
-                self._report(f"the lock could not be given back: {error}")
+                self._report(f"the lock could not be given back: {error!s}")
 
 
 def _patience(latest: CloserLook) -> float:

@@ -83,7 +83,7 @@ def primary_name(access: Access, timeouts: Timeouts = DEFAULT_TIMEOUTS) -> str:
         return primaries[0]
     failures = [answer for answer in answers.values() if isinstance(answer, Exception)]
     if len(failures) == len(answers):
-        raise Unreachable(f"no node of stack {inventory.stack} answers: {failures[0]}")
+        raise Unreachable(f"no node of stack {inventory.stack} answers: ", failures[0])
     if primaries:
         raise CheckFailed(
             f"stack {inventory.stack} has {len(primaries)} primaries: {', '.join(primaries)}", Remedy.STATUS(inventory.stack)

@@ -14,7 +14,7 @@ from typing import Any, Self, TypeVar
 import redis
 
 from topologies.errors import NotOurs, ToolkitError, Unreachable
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.connect import new_connection, open_client
 from topologies.servers.replies import Reply, pairs, text
 from topologies.servers.server_connection import Dropped, ServerConnection, TimedOut, is_drop
@@ -88,7 +88,7 @@ FREE_PORT = "stop what listens there, or give the stack another network.port_bas
 """What a person must do about a server that is not of the stack."""
 
 
-def identity_problem(stack: str, node: NodeEntry, title: str) -> str | None:
+def identity_problem(stack: str, node: NodeEntry, title: str) -> Message | None:
     """Return an error message if this process title does not belong to `node` of `stack`, and otherwise None."""
     if identity(stack, node.name) in title.split():
         return None

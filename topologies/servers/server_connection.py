@@ -35,9 +35,9 @@ class Refused(ToolkitError):
             self.exit_code = ExitCode.MISSED
 
     @property
-    def explanation(self) -> Message:
+    def final_message(self) -> Message:
         if self.exit_code == ExitCode.BROKEN:
-            return advised(self)
+            return self.message
         return advised(f"a server refuses: {str(self).rstrip('.')}", by_hand("remove that cause, and run this command again"))
 
 

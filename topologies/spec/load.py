@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import ValidationError
 
 from topologies.errors import InvalidInput
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.checks import check
 from topologies.spec.error_messages import explain, field_path
 from topologies.spec.field_paths import listed, near
@@ -158,7 +158,7 @@ def decode(content: bytes, source: str) -> str:
         raise InvalidInput(f"{source} is not UTF-8 text (byte {error.start + 1}); save it as UTF-8") from None
 
 
-def _others(path: Path) -> str:
+def _others(path: Path) -> str | Message:
     """What to use in place of a file that does not exist."""
     folder = path.parent
     if not folder.is_dir():

@@ -39,7 +39,7 @@ def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding
     try:
         value = read_yaml(text, f"the override {name}", parts)
     except InvalidInput as error:
-        yield SpecFinding(name, text, f"but {error}", "quote it", where=PLACE)
+        yield SpecFinding(name, text, f"but {error!s}", "quote it", where=PLACE)
         return
     yield from value.problems
     document.lines.update(dict.fromkeys((path_of(parts), *value.lines), PLACE))

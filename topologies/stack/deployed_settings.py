@@ -12,7 +12,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from topologies.errors import InvalidInput
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.stack import kept
 from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import GENERATED, PROJECT, SPEC_KEY, StackConfig
@@ -49,7 +49,7 @@ def base_of(config: StackConfig, deployed: Deployed) -> Settings:
     return dict(config.template_settings().items() & local.items())
 
 
-def refusal(config: StackConfig, local: Settings, deployed: Deployed | None) -> str | None:
+def refusal(config: StackConfig, local: Settings, deployed: Deployed | None) -> Message | None:
     """Why an update with the `local` settings must not run; None when it may."""
     changes = missed_changes(base_of(config, deployed), local, deployed.values) if deployed else {}
     if not changes:

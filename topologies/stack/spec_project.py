@@ -10,7 +10,7 @@ from typing import Any
 
 from topologies.errors import InvalidInput, UsageError
 from topologies.paths import state_folder
-from topologies.remedies import Blank, Remedy, advised
+from topologies.remedies import Blank, Message, Remedy, advised
 from topologies.security.rotation_phases import ROTATION_PREFIX, Rotations, config_key, parse
 from topologies.spec.fields.stack import Spec
 from topologies.spec.load import load_spec
@@ -127,7 +127,7 @@ class SpecProject(Project):
             raise UsageError(f"--stack is missing; there are these stacks: {', '.join(map(str, stacks))}")
         raise NoStackYet("--stack is missing, and there is no stack yet; ", self.how_to_begin())
 
-    def how_to_begin(self, name: str = "shop") -> str:
+    def how_to_begin(self, name: str = "shop") -> Message:
         """Advice for a user who has named no existing stack."""
         specs = () if self.is_built_in else (path.stem for path in self.spec_folder.glob("*.yaml"))
         known = ", ".join(sorted({*configured_stacks(self.root), *specs}))

@@ -101,7 +101,7 @@ def _fail_or_skip(config: pytest.Config) -> Iterator[None]:
     except DockerUnavailable as error:
         if config.getoption(SKIP) or config.getini(SKIP):
             raise pytest.skip.Exception(str(error), _use_item_location=True) from None
-        raise pytest.fail.Exception(f"{error}. To skip such tests, add --redis-skip-without-docker", pytrace=False) from None
+        raise pytest.fail.Exception(f"{error!s}. To skip such tests, add --redis-skip-without-docker", pytrace=False) from None
     except ToolkitError as error:
         raise pytest.fail.Exception(str(error), pytrace=False) from None
 

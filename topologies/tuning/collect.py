@@ -56,7 +56,7 @@ def collect(access: Access, seconds: float) -> StackSample:
         except ToolkitError as error:
             unseen[node.name] = str(error)
     keys = {name: one for name, one in sampled.items() if isinstance(one, ShardKeys)}
-    unseen |= {name: f"its keys could not be read: {one}" for name, one in sampled.items() if isinstance(one, ToolkitError)}
+    unseen |= {name: f"its keys could not be read: {one!s}" for name, one in sampled.items() if isinstance(one, ToolkitError)}
     return StackSample(inventory.stack, seconds, tuple(keys.values()), tuple(uses), unseen)
 
 

@@ -61,12 +61,12 @@ class Wait:
 
 def wait_until(
     what: str,
-    missing: Callable[[], str | None],
+    missing: Callable[[], str | Message | None],
     seconds: float,
     poll_seconds: float = POLL_SECONDS,
     *,
-    error: Callable[[str], Exception] = CheckFailed,
-    remedy: str | Advice = "",
+    error: Callable[[Message], Exception] = CheckFailed,
+    remedy: str | Message | Advice = "",
 ) -> float:
     """Poll `missing`, which describes the unmet condition, until it returns None or "". Returns the elapsed seconds.
 

@@ -45,7 +45,7 @@ def test_the_container_runs_and_is_not_being_restarted(node: Subject) -> None:
 
 def test_the_stack_as_a_whole_is_as_declared(access: Access) -> None:
     found = diagnose(examine_stack(access))
-    assert found.state is StackState.OK, f"{found.state}: {'. '.join(cause.message for cause in found.causes)}"
+    assert found.state is StackState.OK, f"{found.state}: {'. '.join(cause.message.text for cause in found.causes)}"
 
 
 def test_what_the_machine_could_do_better_is_reported(node: Subject, record_property: Callable[[str, object], None]) -> None:

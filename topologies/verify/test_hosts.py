@@ -12,7 +12,7 @@ from topologies.verify.subject import Subject
 
 def test_every_docker_host_answers(silent_hosts: dict[str, Unreachable]) -> None:
     """What the loss of one means, the health of the stack as a whole tells."""
-    listed = " and ".join(f"host {name} ({error})" for name, error in silent_hosts.items())
+    listed = " and ".join(f"host {name} ({error!s})" for name, error in silent_hosts.items())
     assert not silent_hosts, f"neither the nodes on {listed} could be checked, nor what all nodes do together"
 
 

@@ -269,7 +269,7 @@ def test_a_target_without_memory_is_refused_in_the_plan_or_stops_the_move_in_ord
         for name in targets:
             fleet.links[name].ask("CONFIG", "SET", "maxmemory", memory_headroom(live)[name].used + 100_000)
         try:
-            assert any("must keep 5% free" in problem for problem in propose(access, {source: 0.0}).problems)
+            assert any("must keep 5% free" in str(problem) for problem in propose(access, {source: 0.0}).problems)
             with pytest.raises(CheckFailed, match=r"has no room for .* No slot was left half moved"):
                 carry_out(access, proposal, report=lambda _: None)
             assert look(access).open_marks == ()

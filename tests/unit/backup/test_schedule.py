@@ -74,10 +74,10 @@ def test_backups_as_promised_have_no_problem() -> None:
 
 def test_failures_old_backups_and_failed_proofs_are_problems() -> None:
     failed = {"at": NOON.timestamp() - 60, "reason": "the disk is full"}
-    assert "the disk is full" in health({**SUCCESS, "last_failure": failed}).problems[0]
-    assert "rpo_seconds is 3600" in health(SUCCESS, rpo_seconds=3600).problems[0]
+    assert "the disk is full" in str(health({**SUCCESS, "last_failure": failed}).problems[0])
+    assert "rpo_seconds is 3600" in str(health(SUCCESS, rpo_seconds=3600).problems[0])
     rehearsal = {"id": "x", "state": "failed", "at": 0, "reason": "no key came back"}
-    assert "the last rehearsal failed: no key came back" in health({**SUCCESS, "last_rehearsal": rehearsal}).problems[0]
+    assert "the last rehearsal failed: no key came back" in str(health({**SUCCESS, "last_rehearsal": rehearsal}).problems[0])
 
 
 @pytest.mark.parametrize(
@@ -100,15 +100,15 @@ def test_status_advises_the_command_that_ends_a_problem_or_else_a_check(noted, o
 
 def test_a_backup_that_is_dated_later_than_now_turns_the_stack_red_until_the_next_one() -> None:
     dated = {"last_success": {"id": "x", "at": NOON.timestamp() + 3600}, "exported": 1.0}
-    assert "the clock went back: x is dated later than now" in health(dated).problems[0]
+    assert "the clock went back: x is dated later than now" in str(health(dated).problems[0])
     assert health({**dated, "last_success": {"id": "y", "at": NOON.timestamp() - 1}}).problems == ()
 
 
 def test_a_rehearsal_that_is_due_turns_the_stack_red() -> None:
-    assert "no backup was ever rehearsed" in health(SUCCESS, rehearsal_hours=24).problems[0]
+    assert "no backup was ever rehearsed" in str(health(SUCCESS, rehearsal_hours=24).problems[0])
     hours_ago = {"state": "passed", "at": NOON.timestamp() - 2 * 3600}
     assert health({**SUCCESS, "last_rehearsal": hours_ago}, rehearsal_hours=24).problems == ()
-    assert "rehearsal_hours is 1" in health({**SUCCESS, "last_rehearsal": hours_ago}, rehearsal_hours=1).problems[0]
+    assert "rehearsal_hours is 1" in str(health({**SUCCESS, "last_rehearsal": hours_ago}, rehearsal_hours=1).problems[0])
 
 
 def test_a_step_after_the_backup_that_keeps_failing_turns_the_stack_red() -> None:
@@ -140,8 +140,8 @@ def test_a_rehearsal_that_is_overdue_by_its_schedule_turns_the_stack_red() -> No
         return health({**SUCCESS, "last_rehearsal": last}, rehearsal=WEEKLY)
 
     assert (rehearsed(3).problems, rehearsed(3).summary[-34:]) == ((), "rehearsal due 2026-07-06T04:00+00:00"[-34:])
-    assert "the last rehearsal is 2 d old, backup.rehearsal is '0 4 * * 1'" in rehearsed(60).problems[0]
-    assert "no backup was ever rehearsed" in health(SUCCESS, rehearsal=WEEKLY).problems[0]
+    assert "the last rehearsal is 2 d old, backup.rehearsal is '0 4 * * 1'" in str(rehearsed(60).problems[0])
+    assert "no backup was ever rehearsed" in str(health(SUCCESS, rehearsal=WEEKLY).problems[0])
     late = datetime(2026, 6, 29, 5, 59, tzinfo=UTC)  # within the two hours in which whoever runs it comes by
     settings = BackupSettings(schedule=DAILY, rehearsal=WEEKLY)
     status = {"last_rehearsal": {"state": "passed", "at": late.timestamp() - 7 * 86400}}
@@ -168,7 +168,7 @@ def test_an_archive_that_trails_too_far_or_has_trouble_turns_the_stack_red() -> 
     assert "archived from 2026-06-30T11:00:00+00:00 without a gap until 3.0 s ago" in archived(3).summary
     assert archived(20).problems == ("the archive trails by 20 s, backup.objectives.lag_seconds is 15",)
     assert archived(3, "the repository is away").problems == ("archive: the repository is away",)
-    assert "no second can be restored yet" in health(SUCCESS, point_in_time=True).problems[0]
+    assert "no second can be restored yet" in str(health(SUCCESS, point_in_time=True).problems[0])
 
 
 @pytest.mark.parametrize("until", [0, NOON.timestamp() - 3600], ids=["from its start", "since a promotion"])

@@ -35,6 +35,9 @@ class Server:
     def ask_all(self, commands: Sequence[tuple[Any, ...]]) -> list[Any]:
         return [b"OK", *(self._answer(commands[0][1], command) for command in commands[1:])]
 
+    def try_all(self, commands):
+        return [self.ask(*command) for command in commands]
+
     def close(self) -> None:
         return
 

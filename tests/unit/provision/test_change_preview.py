@@ -90,7 +90,7 @@ def test_when_no_server_answers_growth_is_decided_later_and_leaving_is_refused()
     assert grows.problems == ()
     assert grows.lines[1].startswith("what moves is not known yet, because no server answers (nothing listens for node-1-1)")
     (problem,) = preview_nodes(three, shape(four, three), nobody).problems
-    assert "not known whether nodes can leave" in problem
+    assert "not known whether nodes can leave" in problem.text
 
 
 def test_servers_are_asked_where_they_are_with_the_certificates_that_they_trust(monkeypatch: pytest.MonkeyPatch) -> None:

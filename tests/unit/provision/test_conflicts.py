@@ -11,10 +11,14 @@ from topologies.docker.engine.engine_state import EngineState, FoundContainer, F
 from topologies.docker.engine.host_network import Route, has_address
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, make_plan
-from topologies.provision.preflight.conflicts import problems
+from topologies.provision.preflight import conflicts
 from topologies.spec.fields.stack import Spec
 
 OWNER = "0123456789ab"
+
+
+def problems(*arguments, **options):
+    return tuple(map(str, conflicts.problems(*arguments, **options)))
 
 
 def plan_of(topology: str = "cluster", **fields: object) -> Plan:
@@ -211,7 +215,7 @@ def test_an_upgrade_that_stopped_at_a_replica_can_go_back_when_its_copy_is_given
         dataclasses.replace(volume, identity={**volume.identity, "version": "8.0.2" if "node-1-2" in volume.name else "7.0.15"})
         for volume in kept(plan)
     )
-    found = problems(plan, engine_with(plan, containers=standing(plan), volumes=volumes))
+    found = conflicts.problems(plan, engine_with(plan, containers=standing(plan), volumes=volumes))
     commands = ["docker rm --force redis-shop-node-1-2", "docker volume rm redis-shop-node-1-2-data"]
     assert [step.command() for step in found[1].advice] == commands
     primary = engine_with(plan, containers=standing(plan), volumes=volumes, primaries=frozenset({"redis-shop-node-1-2"}))

@@ -38,4 +38,4 @@ def test_every_later_refusal_names_the_overrides_that_were_never_deployed(monkey
     stack.config.create()
     stack.config.note_base({"shards": "4", "tls": "preferred", "monitoring.slack": "[secret]"})
     monkeypatch.setattr(stack, "overrides", lambda: {"shards": "4", "replicas": "1"})
-    assert "`redis-topologies up --stack shop --set tls=preferred --unset replicas`" in undo_advice(stack, {})
+    assert "`redis-topologies up --stack shop --set tls=preferred --unset replicas`" in undo_advice(stack, {}).text

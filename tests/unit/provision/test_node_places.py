@@ -44,7 +44,7 @@ def test_a_drained_host_that_is_empty_is_not_missed() -> None:
 
 def test_a_lost_host_is_missed_until_it_is_forgotten() -> None:
     (problem,) = placement(spec(DRAINED), "shop", BEFORE, absent=["a"]).problems
-    assert "`redis-topologies hosts forget a --stack shop`" in problem
+    assert "`redis-topologies hosts forget a --stack shop`" in str(problem)
     found = placement(spec(DRAINED), "shop", BEFORE, absent=["a"], forgotten=["a"])
     assert (found.problems, found.moved_from, "a" in found.places.values()) == ((), {}, False)
 
@@ -58,7 +58,7 @@ def test_a_lost_host_is_missed_until_it_is_forgotten() -> None:
 )
 def test_what_cannot_be_done_now_is_refused_with_the_way_out(changed: Spec, absent: list[str], reason: str) -> None:
     (problem,) = placement(changed, "shop", BEFORE, absent).problems
-    assert problem.startswith(reason)
+    assert str(problem).startswith(reason)
 
 
 def test_a_host_under_another_name_still_has_its_nodes() -> None:
@@ -85,7 +85,7 @@ def test_a_host_under_another_name_still_has_its_nodes() -> None:
 def test_data_without_a_copy_does_not_move() -> None:
     single = spec(replicas=0)
     (problem,) = placement(spec(DRAINED, replicas=0), "shop", place_nodes(single)).problems
-    assert "add a replica first" in problem
+    assert "add a replica first" in str(problem)
 
 
 ZONES = {name: {**host, "zone": "x" if name in "ab" else "y"} for name, host in THREE.items()}
@@ -98,7 +98,7 @@ def test_the_data_of_a_stack_that_is_down_stays_where_it_is_until_it_is_up_again
     for running in (set(), {(1, 1)}):
         assert placement(spec(hosts), "shop", BEFORE, running=running) == Placement(BEFORE)
         (problem,) = placement(spec(DRAINED), "shop", BEFORE, running=running).problems
-        assert problem.startswith("host a has data of nodes that do not run")
+        assert str(problem).startswith("host a has data of nodes that do not run")
     assert placement(spec(hosts), "shop", {}, running=()).places == place_nodes(spec(hosts)), "a new stack"
 
 
@@ -107,7 +107,7 @@ def test_no_node_goes_to_an_added_host_that_does_not_answer() -> None:
     assert placement(spec(HOSTS), "shop", BEFORE, absent=["d"]) == Placement(BEFORE)
     drained = {**HOSTS, "a": {**HOSTS["a"], "drained": True}}
     (problem,) = placement(spec(drained), "shop", BEFORE, absent=["d"]).problems
-    assert "wait for d" in problem
+    assert "wait for d" in str(problem)
 
 
 def test_a_drained_host_that_is_off_is_missed_only_when_the_others_lack_data() -> None:

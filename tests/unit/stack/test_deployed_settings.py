@@ -36,7 +36,7 @@ def test_a_file_that_a_program_has_rewritten_is_known_by_its_salt(config):
     deployed = Deployed(values={"replicas": "2"}, file=config.file_id())
     assert refusal(config, {}, deployed) is None
     config.file.write_text("encryptionsalt: v1:other\n")
-    assert "replicas: 2" in refusal(config, {}, deployed)
+    assert "replicas: 2" in refusal(config, {}, deployed).text
 
 
 @pytest.mark.parametrize(("salt", "is_refused"), [(SALT, False), ("", True)])

@@ -8,7 +8,7 @@ from typing import Any
 from topologies.backup.agent.schedule import REHEARSAL_GRACE, is_ahead, rehearsal_due
 from topologies.backup.agent.tasks import AgentState, Step
 from topologies.backup.repository.suspect_backups import explain_suspect
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.fields.backup import BackupSettings
 
 SOLVED = "when that is solved"
@@ -22,7 +22,7 @@ class BackupHealth:
     """
 
     summary: str
-    problems: tuple[str, ...] = ()
+    problems: tuple[str | Message, ...] = ()
     hints: tuple[str, ...] = ()
 
 
@@ -34,7 +34,7 @@ def judge(
 
     `zone` is the time zone of the schedules. Containers know only the zone that came with their request.
     """
-    problems: list[str] = []
+    problems: list[str | Message] = []
     hints = []
     success, failure = status.get("last_success"), status.get("last_failure")
     parts = [f"last {success['id']}, {age(now, success['at'])} old" if success else "none yet"]

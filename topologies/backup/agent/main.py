@@ -69,10 +69,10 @@ def work(job: JobContext, clock: Clock = now) -> None:
         try:
             state = ACTIONS[step](job, state)
         except Busy as error:
-            _log(f"{step} is postponed: {error}")
+            _log(f"{step} is postponed: {error!s}")
             state = state.with_task(step, task.postponed(clock()))
         except ToolkitError as error:
-            _log(f"{step} failed: {error}")
+            _log(f"{step} failed: {error!s}")
             state = state.with_task(step, task.failed(str(error), clock()))
         _save(job, state)
 

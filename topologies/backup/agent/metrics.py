@@ -29,7 +29,7 @@ def current_metrics(job: JobContext) -> Iterator[str]:
     status, agent, now = job.home.status(), job.home.read(AGENT_STATE), datetime.now(UTC)
     health = judge(job.settings, status, agent, job.home.read(ARCHIVE_STATE), now, job.stack, job.zone)
     yield from metrics(status, AgentState.of_data(agent), len(health.problems))
-    yield from reasons(health.problems)
+    yield from reasons(map(str, health.problems))
 
 
 def reasons(problems: Iterable[str]) -> list[str]:

@@ -13,7 +13,7 @@ from topologies.backup.repository.home import AGENT_STATE, ALIVE, STATUS
 from topologies.docker.containers.node_containers import run_script
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import ToolkitError, Unreachable
-from topologies.remedies import Remedy, as_message
+from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
 
@@ -34,7 +34,7 @@ def look_at_backups(inventory: Inventory) -> BackupHealth | None:
     try:
         status, agent, archive = _read_notes(inventory.stack)
     except ToolkitError as error:
-        return BackupHealth("unknown", (as_message(error),))
+        return BackupHealth("unknown", (error.message,))
     return judge(settings, status, agent, archive, datetime.now(UTC), inventory.stack)
 
 

@@ -80,7 +80,7 @@ def create_with_retry(
     try:
         return create(access, settings, repository, new_id(), report, watch, judge)
     except StreamBroken as error:
-        report(f"{error}; the backup is repeated")
+        report(f"{error!s}; the backup is repeated")
     _await_sources(access, settings)
     return create(access, settings, repository, new_id(), report, watch, judge)
 

@@ -95,12 +95,12 @@ def _create(job: JobContext, access: Access) -> Manifest:
         success = {"at": made.ended, "id": made.id, "suspicion": made.suspicion}
         home.note(last_success=success, last_failure=None, repository=job.settings.repository)
         if made.suspicion:
-            job.report(f"warning: {explain_suspect(job.stack, made.id, made.suspicion)}")
+            job.report(f"warning: {explain_suspect(job.stack, made.id, made.suspicion)!s}")
         try:
             _remove_interrupted(job, interrupted_snapshots(job.own_entries(known.result()), before))
             home.note(**{BEGUN: False})
         except ToolkitError as error:  # the backup is made, and the next run sweeps
-            job.report(f"the snapshots of interrupted runs were not removed: {error}")
+            job.report(f"the snapshots of interrupted runs were not removed: {error!s}")
     return made
 
 
@@ -113,7 +113,7 @@ def _suspicion(job: JobContext, baseline: Future[Manifest | None], made: Manifes
     try:
         earlier = baseline.result()
     except ToolkitError as error:  # trouble with old backups must not prevent a new one
-        return f"it could not be compared with earlier backups ({error})"
+        return f"it could not be compared with earlier backups ({error!s})"
     return shrinkage(made, earlier, job.settings.max_shrink_percent) if earlier else ""
 
 

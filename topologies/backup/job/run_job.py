@@ -78,7 +78,7 @@ TAKEN = ("address already in use", "already in use by", "is already allocated")
 class JobFailed(ToolkitError):
     """A job reported an error; message and exit code are the job's."""
 
-    def __init__(self, message: str, code: int) -> None:
+    def __init__(self, message: str | remedies.Message, code: int) -> None:
         super().__init__(message)
         self.exit_code = ExitCode(code)
 

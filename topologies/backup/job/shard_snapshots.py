@@ -204,7 +204,7 @@ def _paused_writes(fleet: Fleet, sources: Sequence[SnapshotSource], milliseconds
     try:
         for name, answer in fleet.each(lambda link: link.ask("CLIENT", "PAUSE", milliseconds, "WRITE"), names).items():
             if isinstance(answer, ToolkitError):
-                raise CheckFailed(f"writes on {name} could not be paused: {answer}")
+                raise CheckFailed(f"writes on {name} could not be paused: ", answer)
         _await_replicas(fleet, sources, pause)
         yield lambda: pause.elapsed
     finally:

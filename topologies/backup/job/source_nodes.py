@@ -116,8 +116,9 @@ def _refuse_unreadable_shard(inventory: Inventory, readable: set[int], reports: 
     for shard in (shard for shard in inventory.shards if shard not in readable):
         members = [node.name for node in inventory.data_nodes if node.shard == shard]
         for name in members:
-            if not isinstance(reports.get(name), NodeReport):
-                raise Unreachable(f"shard {shard} cannot be read, so the backup would not be complete: {reports.get(name)}")
+            answer = reports.get(name, f"{name} was not asked")
+            if not isinstance(answer, NodeReport):
+                raise Unreachable(f"shard {shard} cannot be read, so the backup would not be complete: ", answer)
 
 
 def _source(

@@ -128,7 +128,7 @@ class NodeFollower:
                 copier = self._copiers.get(name) or AofCopier(self._files[name], self._folder / name, self._databases)
                 self._copiers[name] = copier
                 if isinstance(answer, ToolkitError):
-                    problems[name] = f"{name}: {answer}"
+                    problems[name] = f"{name}: {answer!s}"
                     copier.step(None)
                     self._end_role(name)
                     continue
@@ -148,7 +148,7 @@ class NodeFollower:
                     copier.look(look)
                     self._noted[name] = state
             except (OSError, ToolkitError) as error:
-                problems[name] = f"{name} cannot be archived: {error}"
+                problems[name] = f"{name} cannot be archived: {error!s}"
                 if isinstance(error, ConnectionLost):  # goes on from what was copied, and may have missed another role
                     self._copiers[name].close()
                     self._end_role(name)

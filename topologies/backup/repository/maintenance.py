@@ -23,7 +23,7 @@ from topologies.backup.repository.retention import KEPT_AFTER_RESTORE, decide_re
 from topologies.backup.repository.stale_locks import remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect
 from topologies.errors import CheckFailed, ToolkitError
-from topologies.remedies import Remedy, as_message
+from topologies.remedies import Remedy
 from topologies.util.byte_sizes import format_bytes
 
 
@@ -47,7 +47,7 @@ def verify(job: JobContext, request: protocol.Verify) -> Verification:
                 _verify_shard(job, repository, manifest, shard)
         except CheckFailed as error:
             record(job, entry, "verification", "failed", {"reason": str(error)})
-            raise CheckFailed(f"backup {entry.id} is damaged: {error}") from None
+            raise CheckFailed(f"backup {entry.id} is damaged: ", error) from None
         done = Verification(entry.id, manifest.bytes, time.time() - began)
         record(job, entry, "verification", "passed", asdict(done))
     return done
@@ -131,7 +131,7 @@ def _checks(job: JobContext, read_data: bool) -> Iterator[BackupCheck]:
         try:
             return BackupCheck(name, True, good), what()
         except ToolkitError as error:
-            return BackupCheck(name, False, str(as_message(error).located(job.stack, ())), hint), None
+            return BackupCheck(name, False, error.message.located(job.stack, ()).text, hint), None
 
     opened, entries = attempt("repository", job.own_entries, "it opens with this stack's password", "see docs/guide/backup.md")
     yield opened
@@ -200,7 +200,7 @@ def _newest(job: JobContext, complete: list[BackupEntry]) -> BackupCheck:
     if not complete:
         return BackupCheck("newest", False, "there is no complete backup", Remedy.CREATE_BACKUP(job.stack).command())
     if suspicion := job.suspicion(complete[-1]):
-        return BackupCheck("newest", False, explain_suspect(job.stack, complete[-1].id, suspicion))
+        return BackupCheck("newest", False, explain_suspect(job.stack, complete[-1].id, suspicion).text)
     now = datetime.now(UTC)
     if is_ahead(complete[-1].at, now):
         return BackupCheck(

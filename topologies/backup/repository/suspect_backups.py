@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from topologies.backup.repository.catalogue import BackupEntry
 from topologies.backup.repository.manifest import Manifest, ShardRecord
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.util.byte_sizes import MIB, format_bytes
 from topologies.util.plural import plural
 
@@ -55,7 +55,7 @@ def with_missing_verdicts(known: Sequence[BackupEntry], is_empty: Callable[[Back
     return list(known)
 
 
-def explain_suspect(stack: str, backup: str, suspicion: str) -> str:
+def explain_suspect(stack: str, backup: str, suspicion: str) -> Message:
     return advised(
         f"backup {backup} is suspect: {suspicion}. If data was lost, restore an earlier backup by its name, then create a new "
         "one",

@@ -350,7 +350,7 @@ def _await_loaded(access: Access, files: Mapping[str, ShardRecord], seconds: flo
             )
             waiting = {name: answer for name, answer in answers.items() if name not in loaded}
             return ", ".join(
-                f"{name}: {answer if isinstance(answer, ToolkitError) else 'loading'}" for name, answer in waiting.items()
+                f"{name}: {str(answer) if isinstance(answer, ToolkitError) else 'loading'}" for name, answer in waiting.items()
             )
 
         wait_until("all nodes to load their files", missing, round(seconds), POLL_SECONDS)

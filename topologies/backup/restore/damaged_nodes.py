@@ -63,5 +63,5 @@ def set_files_aside(containers: Containers, nodes: Collection[NodeEntry], backup
         try:
             run_container(engines.of(node), helper)
         except (ContainerFailed, DockerException) as error:
-            raise CheckFailed(f"the damaged files of {node.name} could not be moved aside: {error}") from None
+            raise CheckFailed(f"the damaged files of {node.name} could not be moved aside: ", error) from None
     containers.start(nodes)

@@ -55,7 +55,7 @@ def _verify_digest(backups: StackBackups, engine: Engine, manifest: Manifest, re
             require_equal(comparison, f"backup {manifest.id} has other data than when it was read first")
     except (InvalidInput, CheckFailed) as error:
         run_job(backups, Record(manifest.id, "verification", "failed", {"reason": str(error)}))
-        raise CheckFailed(f"backup {manifest.id} is damaged: {error}") from None
+        raise CheckFailed(f"backup {manifest.id} is damaged: ", error) from None
     if comparison is None or not comparison.equal:  # a digest of an earlier release may have been read while keys expired
         parts = {name: digest.to_data() for name, digest in shards.items()}
         run_job(backups, Record(manifest.id, "digest", "passed", {**found.to_data(), "shards": parts}))

@@ -68,7 +68,7 @@ def temporary_volume(stack: str, report: Report) -> Iterator[str]:
         try:
             retry(f"the removal of {name}", lambda: _remove_volumes(client, stack), FREE_SECONDS, POLL_SECONDS, on=CheckFailed)
         except (CheckFailed, DockerException) as error:
-            report(f"volume {name} may still hold data in the clear: {error}")
+            report(f"volume {name} may still hold data in the clear: {error!s}")
         client.close()
 
 

@@ -51,7 +51,7 @@ def restore_new_stack(access: Access, source: Mapping[str, str], report: Report)
     except HoldsData as error:
         new = [node.name for node in observe_stack(access).closed_nodes if node.closed_for == backup_to_come(source["stack"])]
         open_nodes(access, Containers(access.inventory), [access.inventory.node(name) for name in new])
-        report(f"restore_from is left alone: {error}")
+        report(f"restore_from is left alone: {error!s}")
         return "left alone: it holds data"
     report(f"restored backup {manifest.id} of stack {source['stack']}: {plural(restored.key_count, 'key')}")
     return manifest.id

@@ -29,7 +29,7 @@ def restore(
     except FilesDoNotFit as error:
         if shard is not None:
             raise
-        report(f"{error}: copying every key to the shard where it belongs")
+        report(f"{error!s}: copying every key to the shard where it belongs")
     if job:
         job.close()  # a stack runs at most two jobs, and the copy starts its own
     return restore_by_copy(backups, access, manifest, replace, report, within_up)

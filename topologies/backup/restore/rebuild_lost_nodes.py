@@ -71,7 +71,7 @@ def _update_unless_slots_must_move(access: Access) -> str:
     try:
         return update_stack(origin_of(access))
     except Busy:
-        return advised("the update is not complete", Remedy.UP(access.inventory.stack, when="after the restore"))
+        return advised("the update is not complete", Remedy.UP(access.inventory.stack, when="after the restore")).text
 
 
 def prepare_blank_nodes(access: Access, backup: str, report: Report, former: Sequence[Slots] = ()) -> bool:

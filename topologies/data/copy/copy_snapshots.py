@@ -354,7 +354,7 @@ def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Re
                     disconnect(targets)
             except Unreachable as error:
                 if outage is None:
-                    say(f"looking for the present primaries: {error}")
+                    say(f"looking for the present primaries: {error!s}")
                     outage = Wait("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
                 if not outage.pause(error):
                     raise

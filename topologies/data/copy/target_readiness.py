@@ -40,7 +40,7 @@ def require_writable(access: Access, shards: TargetShards) -> None:
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         while True:
             answers = fleet.each(partial(refusal_of, is_cluster=access.inventory.topology == "cluster"))
-            refusals = [f"{name} refuses writes: {answer}" for name, answer in answers.items() if answer]
+            refusals = [f"{name} refuses writes: {answer!s}" for name, answer in answers.items() if answer]
             if not refusals:
                 return
             if not wait.pause(refusals[0]):

@@ -188,7 +188,7 @@ class Containers:
     def _missing(self, node: NodeEntry) -> Message:
         return advised(f"there is no container {node.container}", Remedy.UP(self.inventory.stack))
 
-    def gave_up(self, nodes: Iterable[NodeEntry]) -> str | None:
+    def gave_up(self, nodes: Iterable[NodeEntry]) -> str | Message | None:
         """Return why one of these unreachable nodes cannot start, or None if they all still may.
 
         A node cannot start if its container is gone, has exited, is in a restart loop, or waits for an operator's decision.

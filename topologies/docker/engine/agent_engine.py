@@ -7,7 +7,7 @@ would write to the archive of the first one, and each would remove what the othe
 from collections.abc import Collection, Mapping
 
 from topologies.docker.engine.docker_client import docker_client
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 
 
@@ -22,7 +22,7 @@ def this_engine() -> dict[str, str]:
 
 def agent_elsewhere(
     stack: str, noted: Mapping[str, str] | None, present: Mapping[str, str] | None, forgotten: Collection[str]
-) -> str | None:
+) -> Message | None:
     """Why `present` is not the engine to run `up` or `down` with, when the agent was `noted` on another one. Pure."""
     if not noted or not present or noted == present or LOCAL_HOST in forgotten:
         return None

@@ -23,7 +23,7 @@ from topologies.docker.engine import podman
 from topologies.docker.engine.docker_context import DockerEndpoint, chosen_endpoint
 from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
 from topologies.errors import Unreachable
-from topologies.remedies import Remedy
+from topologies.remedies import Remedy, advised, joined
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.util.real_time import monotonic
 from topologies.util.ssh.destination import parse_address
@@ -257,8 +257,8 @@ def _refused_certificate(address: str, error: str) -> str:
 def clients_of(hosts: "Mapping[str, HostSpec]") -> dict[str, docker.DockerClient]:
     """Connect to each host of a spec, or to LOCAL_HOST if it has none. Returns clients by host name; raises Unreachable."""
     found = clients_or_errors(hosts)
-    if errors := [f"host {name}: {error}" for name, error in found.items() if isinstance(error, Unreachable)]:
-        raise Unreachable("; ".join(errors))
+    if errors := [advised(f"host {name}: ", error) for name, error in found.items() if isinstance(error, Unreachable)]:
+        raise Unreachable(joined("; ", errors))
     return {name: client for name, client in found.items() if not isinstance(client, Unreachable)}
 
 

@@ -54,7 +54,7 @@ def with_retries(attempt: Callable[[], T], report: Report) -> T:
             if not is_temporary(str(error)):
                 raise
             if wait is None:
-                report(f"{error}; retrying")
+                report(f"{error!s}; retrying")
                 wait = Wait("a download", RETRY_SECONDS, PAUSE_SECONDS)
             if not wait.pause(error):
                 raise

@@ -57,7 +57,7 @@ def read_facts(client: Any, image: str) -> ImageFacts:
         facts = parse_facts(answer)
     except (ContainerFailed, APIError, ValueError) as error:
         reason = error.explanation if isinstance(error, APIError) else error
-        raise InvalidInput(f"no node can run the image {image}: {reason}; it needs a server, its client and sh") from None
+        raise InvalidInput(f"no node can run the image {image}: {reason!s}; it needs a server, its client and sh") from None
     with contextlib.suppress(OSError):
         cached.parent.mkdir(parents=True, exist_ok=True)
         cached.write_text(answer, encoding="utf-8")

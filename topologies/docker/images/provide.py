@@ -93,7 +93,7 @@ def _build(client: Any, image: str, recipe: Recipe, report: Report) -> str:
             raise
         # A server has an official image, which `node_images.py` advises instead.
         advice = f". {carry_over(image, is_built=True)}" if is_unanswered(str(error)) and not recipe.server else ""
-        raise Unreachable(f"the image {image} cannot be built: {error}{advice}") from None
+        raise Unreachable(f"the image {image} cannot be built: ", error, advice) from None
 
 
 def _base(client: Any, suite: str, report: Report) -> str:

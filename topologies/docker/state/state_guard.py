@@ -90,7 +90,9 @@ class StateGuard:
                     if not (host.copy and host.copy.content == local.content):
                         host.write(local)
         except (ToolkitError, DockerException) as error:
-            print(f"warning: stack {self._stack} has no copy of its current state until the next `up`: {error}", file=sys.stderr)
+            print(
+                f"warning: stack {self._stack} has no copy of its current state until the next `up`: {error!s}", file=sys.stderr
+            )
 
     def save_beside_data(self) -> None:
         """Write the state to a data volume on each host, where it survives `down`."""

@@ -10,7 +10,7 @@ from docker.errors import APIError
 from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.docker.engine.engine_state import NO_LEADER, lacks_leader, managed_swarm
 from topologies.errors import CheckFailed, ToolkitError, Unreachable
-from topologies.remedies import Advice, Remedy, by_hand
+from topologies.remedies import Advice, Remedy, advised, by_hand, joined
 from topologies.spec.fields.stack import HostSpec
 from topologies.util.progress import Report
 from topologies.util.waiting import Wait, wait_until
@@ -54,11 +54,11 @@ def join_hosts(hosts: Mapping[str, HostSpec], report: Report) -> None:
     clients: Mapping[str, Any] = {name: client for name, client in found.items() if not isinstance(client, Unreachable)}
     states = {name: client.info() for name, client in clients.items()}
     swarms = {name: swarm for name, info in states.items() if (swarm := managed_swarm(info))}
-    silent = [f"host {name}: {error}" for name, error in found.items() if isinstance(error, Unreachable)]
+    silent = [advised(f"host {name}: ", error) for name, error in found.items() if isinstance(error, Unreachable)]
     if silent and not swarms:
-        raise Unreachable("; ".join(silent))
+        raise Unreachable(joined("; ", silent))
     for line in silent:
-        report(f"left out: {line}")
+        report(f"left out: {line!s}")
     if len(set(swarms.values())) > 1:
         listed = ", ".join(swarms)
         raise CheckFailed(

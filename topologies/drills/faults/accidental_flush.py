@@ -9,6 +9,7 @@ from topologies.drills.faults.data_loss import run_script
 from topologies.drills.faults.fault import Fault, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.errors import ToolkitError
+from topologies.remedies import advised, joined
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Access, NodeEntry
@@ -63,9 +64,9 @@ class Flush(Fault):
     def _ask_all(self, question: Callable[[Link], T]) -> dict[str, T]:
         with Fleet(self._access, self.targets) as fleet:
             answers = fleet.each(question)
-        failures = [f"{name}: {answer}" for name, answer in answers.items() if isinstance(answer, ToolkitError)]
+        failures = [advised(f"{name}: ", answer) for name, answer in answers.items() if isinstance(answer, ToolkitError)]
         if failures:
-            raise FaultFailed("; ".join(failures))
+            raise FaultFailed(joined("; ", failures))
         return {name: answer for name, answer in answers.items() if not isinstance(answer, ToolkitError)}
 
     def _count_flushes(self) -> dict[str, int]:

@@ -79,5 +79,5 @@ class LoseHost(KillAndKeepDown):
         try:
             done = retry(f"{hosts} to come back", super().heal, BOOT_SECONDS, POLL_SECONDS, on=passing)
         except passing as error:
-            raise FaultFailed(f"{hosts} did not come back within {BOOT_SECONDS:g} s: {error}") from None
+            raise FaultFailed(f"{hosts} did not come back within {BOOT_SECONDS:g} s: ", error) from None
         return done if self._power is None else f"the power of {hosts} is on again, {done}"

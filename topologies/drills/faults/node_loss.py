@@ -12,7 +12,7 @@ from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import origin_of
 
@@ -40,7 +40,7 @@ def advice_for_empty_shards(inventory: Inventory, lost: Sequence[NodeEntry]) -> 
     shards = ", ".join(str(number) for number, nodes in members.items() if nodes <= names)
     if not shards:
         return ""
-    return advised(f"; they were all copies of shard {shards}, which is empty now", Remedy.RESTORE_WITH_LOSS(inventory.stack))
+    return f"; they were all copies of shard {shards}, which is empty now; {Remedy.RESTORE_WITH_LOSS(inventory.stack)!s}"
 
 
 class RemoveNode(Fault):

@@ -6,7 +6,7 @@ from typing import Literal
 from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem, Problem, StackState
 from topologies.health.observing.observation import NodeState, Observation
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.security.certificate_lifetimes import alarm_time
 from topologies.util.dates import day
 
@@ -26,7 +26,7 @@ def certificate_problems(observation: Observation) -> Iterator[Problem]:
             yield problem(names, f"will be valid from {day(begins)} on")
 
 
-def certificate_warnings(observation: Observation) -> Iterator[str]:
+def certificate_warnings(observation: Observation) -> Iterator[Message]:
     """Certificates that expire soon and should have been replaced."""
     due = (
         node

@@ -89,7 +89,7 @@ def diagnose(facts: Facts) -> Diagnosis:
         causes += [replace(found[0], symptoms=tuple(symptoms)), *found[1:]]
     causes += (Cause((problem,), (Remedy.UP(facts.stack),)) for problem in left)
     texts = {problem.text for cause in causes for problem in cause.problems}
-    warnings = (warning for warning in _warnings(facts, bool(causes)) if as_message(warning).reason not in texts)
+    warnings = (str(warning) for warning in _warnings(facts, bool(causes)) if as_message(warning).reason not in texts)
     return Diagnosis(tuple(causes), tuple(warnings), "; ".join(_summary(facts)))
 
 
@@ -117,7 +117,7 @@ def _problems(facts: Facts) -> Iterator[Problem]:
     yield from (PlainProblem(ProblemKind.ENDPOINT, (name,), text) for name, text in facts.misrouted.items())
 
 
-def _warnings(facts: Facts, has_problems: bool) -> Iterator[str]:
+def _warnings(facts: Facts, has_problems: bool) -> Iterator[str | Message]:
     observation, inventory, other = facts.observation, facts.inventory, facts.other_site
     yield from certificate_warnings(observation)
     yield from majority_warnings(observation, inventory)

@@ -11,7 +11,7 @@ from topologies.health.diagnosing.problem_types import PlainProblem, Problem
 from topologies.health.observing.observation import Observation, declared_min_replicas
 from topologies.health.observing.shards import live_shards
 from topologies.health.observing.slots import ClusterSlots, cluster_slots
-from topologies.remedies import as_message
+from topologies.remedies import Message, as_message
 from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
 from topologies.util.plural import plural
@@ -62,7 +62,7 @@ def host_loss_problems(observation: Observation, inventory: Inventory) -> Iterat
     """Why the loss of one Docker host would stop a cluster whose nodes all work, as far as `hosts spread` can prevent that."""
     if inventory.topology != "cluster" or not inventory.replicas:
         return
-    warnings: list[str] = []
+    warnings: list[str | Message] = []
     if survives_any_host(len(voting_primaries(observation)), len(inventory.docker_hosts)):
         warnings += majority_warnings(observation, inventory)
     shards = live_shards(observation, inventory).values()

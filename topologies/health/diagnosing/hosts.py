@@ -7,7 +7,7 @@ from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import PlainProblem
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.shards import live_shards
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.majority_after_loss import survives_any_host, survives_loss
 from topologies.stack.inventory import Inventory
 
@@ -34,7 +34,7 @@ def voting_primaries(observation: Observation) -> tuple[str, ...]:
     return tuple(node.name for node in observation.nodes if node.is_primary and (node.cluster is None or node.cluster.slots))
 
 
-def majority_warnings(observation: Observation, inventory: Inventory) -> Iterator[str]:
+def majority_warnings(observation: Observation, inventory: Inventory) -> Iterator[str | Message]:
     """A host whose loss would stop all failovers. Primaries gather on the hosts that have never failed."""
     if len(inventory.docker_hosts) == 1 or inventory.topology not in ("sentinel", "cluster"):
         return
@@ -78,7 +78,7 @@ def way_out_of_zone(observation: Observation, inventory: Inventory) -> tuple[str
     return None
 
 
-def shared_hosts(observation: Observation, inventory: Inventory) -> Iterator[str]:
+def shared_hosts(observation: Observation, inventory: Inventory) -> Iterator[Message]:
     """Copies of a shard on one host. A cluster may have moved replicas by itself, and so may a person."""
     if len(inventory.docker_hosts) == 1 or inventory.topology != "cluster":
         return  # without shards, nodes are where they were placed

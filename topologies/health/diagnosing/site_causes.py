@@ -8,7 +8,7 @@ from topologies.health.diagnosing.problem_kinds import ProblemKind
 from topologies.health.diagnosing.problem_types import Found, PlainProblem, Problem
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import Observation
-from topologies.remedies import Advice, Message, Remedy, advised, as_message
+from topologies.remedies import Advice, Message, Remedy, advised
 
 
 def both_writable(stack: str, other: str, latest: str | None) -> Message:
@@ -31,7 +31,7 @@ def _workable(advice: Iterable[Advice], here: Observation, there: Observation) -
             if step.remedy is Remedy.PROMOTE:
                 require_promotable(*((here, there) if step.target == here.stack else (there, here)))
         except ToolkitError as refusal:
-            yield from (one for one in as_message(refusal).advice if not one.gives_up and one != Remedy.STATUS(here.stack))
+            yield from (one for one in refusal.message.advice if not one.gives_up and one != Remedy.STATUS(here.stack))
         else:
             yield step
 

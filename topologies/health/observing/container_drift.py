@@ -25,7 +25,7 @@ def container_drift(inventory: Inventory, answering: Collection[str] | None = No
         try:
             yield from _drift_of(containers, node, is_answering=answering is not None)
         except (Unreachable, APIError) as error:
-            yield Drift(node.name, "container", "as declared", f"not known: {error}", is_known=False)
+            yield Drift(node.name, "container", "as declared", f"not known: {error!s}", is_known=False)
 
 
 def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
@@ -36,7 +36,7 @@ def endpoint_drift(inventory: Inventory) -> Iterator[Drift]:
         except NotFound:
             yield Drift(entry.name, "container", entry.container, "missing")
         except (Unreachable, APIError) as error:
-            yield Drift(entry.name, "container", "as declared", f"not known: {error}", is_known=False)
+            yield Drift(entry.name, "container", "as declared", f"not known: {error!s}", is_known=False)
 
 
 def _endpoint_drift(inventory: Inventory, entry: EndpointEntry) -> Iterator[Drift]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from topologies.health.observing.observation import Observation
+from topologies.remedies import Message
 from topologies.stack.inventory import Inventory
 
 if TYPE_CHECKING:  # they need Docker's library, which a spreader lacks
@@ -54,11 +55,11 @@ class Facts:
     kept: tuple["KeptFiles", ...] = ()
     other_site: OtherSite | None = None
     standby_decisions: Mapping[str, str] = field(default_factory=dict)
-    backups: tuple[str, ...] = ()
+    backups: tuple[str | Message, ...] = ()
     backup_summary: str = ""
     undelivered: tuple[str, ...] = ()
     unwatched: str = ""
-    notes: tuple[str, ...] = ()
+    notes: tuple[str | Message, ...] = ()
     judges_roles: bool = True
 
     @property

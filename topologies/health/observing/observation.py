@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from topologies.errors import Busy, NotOurs, ToolkitError, UsageError
 from topologies.health.observing.parameters import NEVER_SECONDS, SYNC_DELAY
-from topologies.remedies import Message, Remedy, advised, as_message, by_hand
+from topologies.remedies import Message, Remedy, advised, by_hand
 from topologies.servers.closed_for_restore import CHECK, closed_for, is_for_migration
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, identity_problem
 from topologies.servers.replies import (
@@ -314,7 +314,7 @@ def _state(node: NodeEntry, answer: NodeState | ToolkitError) -> NodeState:
     if isinstance(answer, ToolkitError):
         return NodeState(
             node.name,
-            problem=as_message(answer).reason,
+            problem=answer.message.reason,
             foreign=isinstance(answer, NotOurs),
             was_dropped=isinstance(answer, Dropped),
         )

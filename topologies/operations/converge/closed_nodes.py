@@ -181,9 +181,9 @@ def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
     except BaseException:
         try:
             if (observation := observe_stack(access)).closed_nodes:
-                report(closed_reason(observation))
+                report(closed_reason(observation).text)
         except ToolkitError as error:
-            report(f"nodes may still be closed to applications ({error}); see `redis-topologies status`")
+            report(f"nodes may still be closed to applications ({error!s}); see `redis-topologies status`")
         raise
 
 
@@ -233,6 +233,6 @@ def _on_each(fleet: Fleet, do: Callable[[Link], T], backup: str | None) -> dict[
     found = {}
     for name, answer in fleet.each(do, seconds=ANSWER_SECONDS).items():
         if isinstance(answer, ToolkitError):
-            raise CheckFailed(f"{name} could not be {'closed' if backup else 'opened'} to applications: {answer}")
+            raise CheckFailed(f"{name} could not be {'closed' if backup else 'opened'} to applications: ", answer)
         found[name] = answer
     return found

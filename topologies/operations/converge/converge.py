@@ -28,7 +28,7 @@ from topologies.operations.converge.sentinels import decide_sentinels
 from topologies.operations.converge.silent_nodes import SilentNodes
 from topologies.operations.converge.standby_links import place_nodes, step_down_if_replaced, update_standby
 from topologies.operations.converge.standby_roles import decide_standby
-from topologies.remedies import Remedy, advised, joined
+from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.closed_for_restore import backup_to_come
 from topologies.servers.node_connections import FREE_PORT, Fleet
 from topologies.stack.inventory import Access, Inventory
@@ -124,7 +124,7 @@ def converge(
     update_standby(access, observation, report)
     for cause in diagnose_servers(observation, access.inventory, refusals).causes:  # what only the user can fix
         if not (cause.problems[0].kind is ProblemKind.CLOSED and _is_restored_next(observation, access.inventory)):
-            report(cause.message)
+            report(cause.message.text)
     return ConvergeResult((*changes, *settled), time.monotonic() - started, observation)
 
 
@@ -261,15 +261,14 @@ def _timed_out(
     """Build the timeout error, with the pending waits and the last state."""
     awaited = dict.fromkeys(wait.text for wait in step.waits)
     judged = diagnose_servers(observation, inventory)
-    parts = [f"stack {inventory.stack} did not reach its declared shape within {seconds:.0f} s; last state: {judged.line}"]
-    parts += [f"  - still waiting for {text}" for text in awaited]
-    parts += [f"  - {refusal}" for refusal in refusals]
-    parts.append(_ways_out(observation, inventory))
+    lines = [f"stack {inventory.stack} did not reach its declared shape within {seconds:.0f} s; last state: {judged.line}"]
+    lines += [f"  - still waiting for {text}" for text in awaited]
+    lines += [f"  - {refusal}" for refusal in refusals]
     missing = any(not node.reachable for node in observation.nodes)
-    return (Unreachable if missing else CheckFailed)(joined("\n", parts))
+    return (Unreachable if missing else CheckFailed)(joined("\n", [*lines, _ways_out(observation, inventory)]))
 
 
-def _ways_out(observation: Observation, inventory: Inventory) -> str:
+def _ways_out(observation: Observation, inventory: Inventory) -> Message:
     """The commands that show why a stack does not converge."""
     silent = next((node.name for node in observation.nodes if not node.reachable), None)
     log = (Remedy.LOGS(inventory.stack, silent, when=f"to see the log of {silent}"),) if silent else ()

@@ -7,7 +7,7 @@ from topologies.docker.engine.stack_engines import StackEngines
 from topologies.health.observing.observation import Observation
 from topologies.health.observing.parameters import differing, expected_parameters, live_values
 from topologies.health.observing.sync_loops import SyncLoop, find_sync_loops
-from topologies.remedies import advised
+from topologies.remedies import Message, advised
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Inventory
 from topologies.util.progress import Report
@@ -25,7 +25,7 @@ class LoopingReplicas:
         self._checked_at: float | None = None
         self._failed_at: dict[str, float] = {}
 
-    def check(self, observation: Observation) -> str | None:
+    def check(self, observation: Observation) -> Message | None:
         """Return an error message if a loop persists with the declared settings; None to keep waiting."""
         if self._checked_at is None:
             self._checked_at = observation.at

@@ -22,7 +22,7 @@ from topologies.operations.converge.lost_data import settle_lost_data
 from topologies.operations.converge.restart_order import accepts_loss, data_loss, unsafe_to_stop
 from topologies.operations.converge.temporary_replicas import Surge, add_temporary_replicas
 from topologies.operations.converge.wait_until_settled import await_settled
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
@@ -125,7 +125,7 @@ def _is_running(containers: Containers, name: str) -> bool:
     return found is not None and found["State"]["Status"] in ("running", "paused")
 
 
-def unknown_loss(containers: Containers, name: str) -> str | None:
+def unknown_loss(containers: Containers, name: str) -> Message | None:
     """Describe the writes that stopping an unresponsive node could lose. It may only hang, and recover later.
 
     Returns None if nothing is at risk. As in `data_loss`, the server's current persistence counts.

@@ -13,7 +13,7 @@ from topologies.health.diagnosing.replication_problems import is_chained
 from topologies.health.observing.observation import MIN_REPLICAS, PRIORITY, NodeState, Observation, declared_min_replicas
 from topologies.operations.converge.actions import CONFIRMED, Action, Decision, Overdue, Wait, decision
 from topologies.operations.switchover import ORDINARY
-from topologies.remedies import advised, joined
+from topologies.remedies import Message, advised, joined
 from topologies.stack.inventory import Inventory
 from topologies.util.plural import plural
 
@@ -95,10 +95,10 @@ def _accept_writes(inventory: Inventory) -> tuple[str, ...]:
     return "CONFIG", "SET", MIN_REPLICAS, declared_min_replicas(inventory)
 
 
-def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) -> str:
+def _unsettled(back: NodeState, nodes: list[NodeState], inventory: Inventory) -> Message:
     """Why a primary that came back takes no writes: its peers follow another one, which is silent."""
     stack = inventory.stack
-    lines: list[str] = [
+    lines: list[str | Message] = [
         f"{back.name} came back as primary of stack {stack} and takes no writes, because its peers do not agree that it is"
     ]
     for node in nodes:

@@ -8,7 +8,7 @@ from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import NodeState, Observation
 from topologies.health.observing.shards import live_shards
 from topologies.plan.stop_order import stop_order
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.stack.inventory import Inventory
 from topologies.util.plural import plural
 
@@ -53,7 +53,7 @@ def unsafe_to_stop(observation: Observation, inventory: Inventory, name: str, le
     return None if name in unhealthy else problems[0].text
 
 
-def data_loss(observation: Observation, inventory: Inventory, name: str) -> str | None:
+def data_loss(observation: Observation, inventory: Inventory, name: str) -> Message | None:
     """Why the data of `name` would be gone when it stops: neither a file nor a replica has it. None when it would not.
 
     The server's live settings count, because the spec may have changed. `change.accept_loss` allows it, for example for a cache.

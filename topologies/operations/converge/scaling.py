@@ -115,7 +115,7 @@ def _change_topology(access: Access, change: Change, report: Report, check: Chec
         except (CheckFailed, Unreachable) as error:
             if not change.accept_loss or isinstance(error, DataLost):
                 raise
-            report(f"{error}\ngoing on all the same: change.accept_loss is set")
+            report(f"{error!s}\ngoing on all the same: change.accept_loss is set")
         _hand_over(fleet, whole, target, replace(change, leaving=present), report, dismissed)
         if present:
             apply_parameters(fleet, target, "min-replicas-to-write")  # the old value counts the leaving replicas
@@ -167,7 +167,7 @@ def _stop_watching(fleet: Fleet, sentinels: Collection[NodeEntry], report: Repor
                 link.ask("SENTINEL", "REMOVE", service)
                 report(f"{node.name} stops watching {service}: it leaves")
         except ToolkitError as error:
-            report(f"{node.name} leaves without having been asked: {error}")
+            report(f"{node.name} leaves without having been asked: {error!s}")
 
 
 # Handing over
@@ -237,7 +237,7 @@ def _proposal(access: Access, drained: Collection[str], report: Report) -> Propo
     try:
         return propose(access, weights, may_restart=True)
     except Unfinished as error:
-        report(str(error).split(". ", maxsplit=1)[0] + "; slots in mid-move are finished first")
+        report(f"{error.message.reason}; slots in mid-move are finished first")
     abort(access, report=report)
     return propose(access, weights, may_restart=True)
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import ToolkitError
 from topologies.health.observing.observation import Observation
+from topologies.remedies import Message
 from topologies.stack.inventory import Inventory
 from topologies.util import real_time as time
 from topologies.util.progress import Report
@@ -58,7 +59,7 @@ class SilentNodes:
         self._restarted: set[str] = set()
         self._has_reported = False
 
-    def check(self, observation: Observation, ignored: Collection[str] = ()) -> str | None:
+    def check(self, observation: Observation, ignored: Collection[str] = ()) -> str | Message | None:
         """Restart hung servers. Returns why a node outside `ignored` cannot start, or None to keep waiting."""
         now = self._now()
         silent = [node.name for node in observation.nodes if not node.reachable and node.name not in ignored]
@@ -73,7 +74,7 @@ class SilentNodes:
             return self._containers.gave_up(self._inventory.node(name) for name in waiting)
         except ToolkitError as error:
             if not self._has_reported:
-                self._report(f"{', '.join(waiting)} cannot be looked at: {error}")
+                self._report(f"{', '.join(waiting)} cannot be looked at: {error!s}")
             self._has_reported = True
             return None
 

@@ -211,7 +211,7 @@ def _link(site: Site, fleet: Fleet, observation: Observation, report: Report) ->
         if new:
             raise
         site.follower(names, "start")
-        report(f"the standby keeps its data and waits: {error}")
+        report(f"the standby keeps its data and waits: {error!s}")
         return
     site.write_link(names, source)
     if other:
@@ -255,7 +255,7 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
     try:
         records = site.read(names)
     except ToolkitError as error:
-        report(f"warning: if this stack has a standby, run `up` on that too: {error}")
+        report(f"warning: if this stack has a standby, run `up` on that too: {error!s}")
         return
     known = recorded_site(records)
     if spec.standby_of and known != spec.standby_of.stack:
@@ -275,14 +275,14 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
         site.record_promotion([name for name in names if records[name].promoted_at < promoted_at], promoted_at)  # new nodes
         there = observe_stack(other.access)
         if both := compare_sites(site.name, records, other, there):
-            report(f"warning: {both.message}")
+            report(f"warning: {both.message!s}")
             return
         other.write_link(answering(there), Source.of(access))
         if silent := [node.problem for node in there.nodes if node.problem]:
             raise Unreachable(silent[0])
         require_compatible(other.name, other.inventory.declared, site.inventory)
     except ToolkitError as error:
-        report(f"warning: the other site needs `redis-topologies up --stack {known}`: {error}")
+        report(f"warning: the other site needs `redis-topologies up --stack {known}`: {error!s}")
 
 
 def await_standby_after_restore(access: Access, report: Report) -> None:
@@ -298,7 +298,7 @@ def await_standby_after_restore(access: Access, report: Report) -> None:
             await_links(other, fleet, [node.name for node in other.inventory.data_nodes], access.inventory.stack, report)
         report(f"`redis-topologies kept list --stack {other.name}` shows the data from before the restore")
     except ToolkitError as error:
-        report(f"warning: the backup is restored, but the standby does not follow: {error}")
+        report(f"warning: the backup is restored, but the standby does not follow: {error!s}")
 
 
 def has_outdated_link(access: Access) -> bool:

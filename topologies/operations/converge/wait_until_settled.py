@@ -8,6 +8,7 @@ from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.converge.looping_replicas import LoopingReplicas
 from topologies.operations.converge.restart_order import is_copying
 from topologies.operations.converge.silent_nodes import SilentNodes
+from topologies.remedies import Message
 from topologies.servers.node_connections import Fleet
 from topologies.util.progress import Report
 from topologies.util.waiting import Wait
@@ -24,7 +25,7 @@ def await_settled(
     report: Report,
     problem_of: Callable[[Observation], str | None],
     taken: str | None = None,
-) -> tuple[Observation, str | None]:
+) -> tuple[Observation, str | Message | None]:
     """Poll until `problem_of` finds no problem. Returns the last observation, and the remaining problem on timeout.
 
     It gives up early when a replica loops, or a node other than `taken` cannot start. While data is copied, it waits longer.
@@ -45,7 +46,7 @@ def await_settled(
         quiet.pause(problem)
 
 
-def await_agreement(fleet: Fleet, containers: Containers, report: Report) -> str | None:
+def await_agreement(fleet: Fleet, containers: Containers, report: Report) -> str | Message | None:
     """Wait until all nodes are as provisioned and agree. Returns the remaining problem on timeout."""
 
     def first_problem(observation: Observation) -> str | None:

@@ -209,7 +209,7 @@ class Journal:
                 return self.lock()
             except Busy as error:
                 if not reported:
-                    report(str(error).split(". ", maxsplit=1)[0] + "; waiting until that lock ends")
+                    report(f"{error.message.reason}; waiting until that lock ends")
                 reported = True
                 if not wait.pause():
                     raise

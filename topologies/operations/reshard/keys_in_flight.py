@@ -14,7 +14,7 @@ from typing import Any
 from topologies.errors import ToolkitError, Unreachable
 from topologies.health.observing.observation import MIN_REPLICAS
 from topologies.health.observing.slots import ClusterSlots
-from topologies.remedies import Advice, Remedy, advised
+from topologies.remedies import Advice, Message, Remedy, advised
 from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import KeyBatch
@@ -154,7 +154,7 @@ def recover_from_files(stack: str) -> tuple[Advice, ...]:
     )
 
 
-def describe_missing(flight: InFlight, stack: str) -> str:
+def describe_missing(flight: InFlight, stack: str) -> Message:
     names = ", ".join(repr(key.name[:80].decode(errors="replace")) for key in flight.keys[:SHOWN_KEYS])
     more = f" and {len(flight.keys) - SHOWN_KEYS:,} more" if len(flight.keys) > SHOWN_KEYS else ""
     return advised(

@@ -26,7 +26,7 @@ from topologies.operations.reshard.readiness import refusing_targets
 from topologies.operations.reshard.slot_contents import find_large_keys
 from topologies.operations.reshard.slot_plan import Move, moves_to, total
 from topologies.operations.reshard.throttle import Limits
-from topologies.remedies import Remedy, advised, joined
+from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.hidden_keys import await_trim
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import pairs
@@ -185,7 +185,7 @@ class _Run:
                 fruitless = 0 if progress.slots > before else fruitless + 1
                 if fruitless >= FRUITLESS_ROUNDS + len(self.in_flight):
                     raise
-                self._report(f"interrupted: {error}; looking again")
+                self._report(f"interrupted: {error!s}; looking again")
                 if not self.in_flight:  # servers refuse writes for a moment, for example until their replicas have answered
                     time.sleep(fruitless)
                 self.journal.start_at(cluster.observation)
@@ -354,7 +354,7 @@ class _Run:
                 self.fleet.links[name].ensure_ours()
                 self.fleet.links[name].ask("CONFIG", "SET", parameter, value)
             except Unreachable as error:
-                self._report(f"{parameter} of {name} could not be set back to {value}: {error}; the next `up` does it")
+                self._report(f"{parameter} of {name} could not be set back to {value}: {error!s}; the next `up` does it")
 
     # A round
 
@@ -436,7 +436,7 @@ def _without(moves: Sequence[Move], slots: Collection[int]) -> tuple[Move, ...]:
     return tuple(move for move in left if move.slots)
 
 
-def _after_stop(run: _Run, stack: str) -> Iterator[str]:
+def _after_stop(run: _Run, stack: str) -> Iterator[str | Message]:
     """What the user of a move that has stopped must know."""
     yield from (describe_missing(flight, stack) for flight in run.in_flight)
     yield advised(
@@ -462,4 +462,4 @@ def _running(access: Access, limits: Limits | None, report: Report, watch: Watch
                 try:
                     run.journal.unlock(delete=run.is_finished)
                 except ToolkitError as error:
-                    report(f"the lock could not be given back: {error}")
+                    report(f"the lock could not be given back: {error!s}")

@@ -17,7 +17,7 @@ from topologies.operations.reshard.module_state import index_problems, unchecked
 from topologies.operations.reshard.slot_contents import find_large_keys, memory_headroom, slot_sizes
 from topologies.operations.reshard.slot_plan import Measure, Move, moves_to, plan_moves, total
 from topologies.operations.reshard.throttle import Limits
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
@@ -40,7 +40,7 @@ class Proposal:
     large_keys: tuple[LargeKey, ...]
     memory: Mapping[str, Headroom]
     seconds: float
-    problems: tuple[str, ...]
+    problems: tuple[str | Message, ...]
     to_restart: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
 
@@ -161,7 +161,7 @@ def propose(
     )
 
 
-def _restart_first(nodes: Collection[str], stack: str) -> str:
+def _restart_first(nodes: Collection[str], stack: str) -> Message:
     return advised(
         f"time series would lose their compaction rules, because an earlier release has started {', '.join(nodes)}",
         Remedy.UP(stack),

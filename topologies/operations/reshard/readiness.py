@@ -6,12 +6,12 @@ This only spares a move that would stop at once. Keys are safe without it, becau
 from collections.abc import Iterable
 
 from topologies.operations.reshard.slot_plan import Move
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import WRITE_NOTHING, Fleet
 from topologies.servers.server_connection import Refused
 
 
-def refusing_targets(fleet: Fleet, moves: Iterable[Move], stack: str) -> tuple[str, ...]:
+def refusing_targets(fleet: Fleet, moves: Iterable[Move], stack: str) -> tuple[Message, ...]:
     """One sentence for each target that refuses writes, with the way out. Raises Unreachable."""
     answers = {name: fleet.links[name].try_all([WRITE_NOTHING])[0] for name in sorted({m.target for m in moves})}
     return tuple(

@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 from topologies.errors import InvalidInput
 from topologies.plan.memory import SERVER, container_limit
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.replies import ServerInfo
 from topologies.spec.checks.standby import site_findings
 from topologies.spec.engine_versions import Release, reads_data_of, release
@@ -34,7 +34,7 @@ def require_fits_server(stack: str, spec: Spec, source: str, primary: ServerInfo
         raise InvalidInput(f"stack {stack} cannot be the standby of {source}:", tuple(reasons))
 
 
-def _data_shortfalls(stack: str, spec: Spec, writer: Release, maxmemory: int, databases: int) -> Iterator[str]:
+def _data_shortfalls(stack: str, spec: Spec, writer: Release, maxmemory: int, databases: int) -> Iterator[str | Message]:
     if not reads_data_of(reader := release(spec.engine.name, spec.engine.version), writer):
         yield f"its engine is {reader}, which cannot read the data of {writer}; use that engine"
     if spec.memory.maxmemory < maxmemory:
@@ -45,7 +45,7 @@ def _data_shortfalls(stack: str, spec: Spec, writer: Release, maxmemory: int, da
         yield f"it has fewer databases; set parameters.databases to {databases}"
 
 
-def _shortfalls(stack: str, spec: Spec, source: Spec) -> Iterator[str]:
+def _shortfalls(stack: str, spec: Spec, source: Spec) -> Iterator[str | Message]:
     writer = release(source.engine.name, source.engine.version)
     yield from _data_shortfalls(stack, spec, writer, source.memory.maxmemory, _databases(source))
     if missing := _modules(source) - _modules(spec):

@@ -28,7 +28,7 @@ def add_other_site(facts: Facts, access: Access) -> Facts:
         other = other_site(access, records)
         return replace(facts, other_site=_read(other, here, records)) if other else facts
     except ToolkitError as error:
-        return replace(facts, notes=(*facts.notes, f"whether another site follows is unknown: {error}"))
+        return replace(facts, notes=(*facts.notes, f"whether another site follows is unknown: {error!s}"))
 
 
 def _read(other: Site, here: Observation, records: Mapping[str, Record]) -> OtherSite:

@@ -93,7 +93,7 @@ def _report_addresses(project: ProgramProject) -> None:
         for stack in project.stacks():
             _report(directions(stack))
     except ToolkitError as error:  # Pulumi may have asked for a passphrase that this process does not have
-        _report(f"the update has succeeded, but the addresses cannot be shown: {error}")
+        _report(f"the update has succeeded, but the addresses cannot be shown: {error!s}")
 
 
 def _deployed_state(home: PulumiStack, options: Sequence[str]) -> StackState:
@@ -161,7 +161,7 @@ def _engines(state: StackState) -> list[docker.DockerClient] | None:
     try:
         return [docker_client(address) for address in sorted({one.engine for one in state.objects})]
     except Unreachable as error:
-        _report(f"containers are left as they are: {error}")
+        _report(f"containers are left as they are: {error!s}")
         return None
 
 

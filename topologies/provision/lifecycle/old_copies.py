@@ -18,7 +18,7 @@ from topologies.errors import CheckFailed, Unreachable
 from topologies.health.observing.observation import Observation, observe_stack
 from topologies.operations.converge.leaving_nodes import takes_no_part
 from topologies.provision.lifecycle.recovery import volumes_of
-from topologies.remedies import Advice, Part, Remedy, advised
+from topologies.remedies import Advice, Message, Part, Remedy, advised
 from topologies.stack.inventory import Inventory, NodeEntry
 from topologies.stack.stack import Stack
 
@@ -73,7 +73,7 @@ def require_no_old_copies(stack: Stack, host: str, engine: Any) -> None:
         )
 
 
-def returned_hosts(stack: Stack, inventory: Inventory) -> Iterator[str]:
+def returned_hosts(stack: Stack, inventory: Inventory) -> Iterator[Message]:
     """What to do with each forgotten host that answers again. It is known by its old copies, which a drain would have deleted."""
     drained = {name: host for name, host in inventory.declared.hosts.items() if host.drained}
     for name, engine in clients_or_errors(drained).items() if drained else ():

@@ -38,7 +38,7 @@ from topologies.provision.lifecycle.recovery import (
 )
 from topologies.provision.lifecycle.unlabelled_volumes import require_none_left, unlabelled_volumes
 from topologies.provision.lifecycle.update_progress import run_update, run_with_pulumi_output
-from topologies.remedies import Advice, Remedy, advised, joined
+from topologies.remedies import Advice, Message, Remedy, advised, joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack import kept
 from topologies.stack.absent_hosts import absent_hosts
@@ -244,7 +244,7 @@ def _is_down_but_for_networks(
     if not left or left != refusals.keys():
         return False
     for reason in refusals.values():
-        print(f"down: all nodes are gone, but {reason}")
+        print(f"down: all nodes are gone, but {reason!s}")
     print("down: the next `up` uses that network again; the next `down` removes it when it is free")
     return True
 
@@ -256,7 +256,7 @@ def _end_migration(stack: str) -> None:
     try:
         give_up(stack)
     except ToolkitError as error:
-        print(f"down: {error}")
+        print(f"down: {error!s}")
 
 
 def _require_files(stack: Stack, give_up: Advice) -> None:
@@ -297,7 +297,7 @@ def _require_files(stack: Stack, give_up: Advice) -> None:
         )
 
 
-def _hidden_in_silence(containers: Containers, observation: Observation) -> str:
+def _hidden_in_silence(containers: Containers, observation: Observation) -> Message:
     """Describe the hung nodes that may hold unsaved writes, in shards without a reachable primary."""
     inventory = containers.inventory
     alone = [name for shard in live_shards(observation, inventory).values() if not shard.primaries for name in shard.nodes]

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from topologies.errors import CheckFailed, InvalidInput, Unreachable
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.stack.deployed_settings import SECRET
 from topologies.stack.stack import Changes, Stack
 from topologies.stack.stack_config import OWNER_KEY, SPEC_KEY
 
 
-def undo_advice(stack: Stack, changes: Changes) -> str:
+def undo_advice(stack: Stack, changes: Changes) -> str | Message:
     """A sentence with the command that undoes `changes`, and the overrides that were refused earlier; empty if there are none.
 
     Call it before the changes are stored.
@@ -27,7 +27,7 @@ def undo_advice(stack: Stack, changes: Changes) -> str:
 
 
 @contextmanager
-def with_advice(advice: str) -> Iterator[None]:
+def with_advice(advice: str | Message) -> Iterator[None]:
     """Add a line to the refusals that are raised in the block."""
     try:
         yield

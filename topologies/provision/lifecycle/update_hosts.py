@@ -53,7 +53,7 @@ def leave_out_silent_hosts(stack: Stack, spec: Spec) -> tuple[str, ...]:
     errors = {name: error for name, error in found.items() if isinstance(error, Unreachable)}
     for name, error in errors.items():
         if not spec.hosts[name].drained:
-            _report(f"host {name} is left as it is: {error}")
+            _report(f"host {name} is left as it is: {error!s}")
     if errors and not survives_loss(len(spec.hosts), len(errors)):
         raise Unreachable(f"{len(errors)} of {len(spec.hosts)} hosts of stack {stack} do not answer, so nothing was changed")
     await_leader(found[name] for name, host in spec.hosts.items() if name not in errors and not host.drained)

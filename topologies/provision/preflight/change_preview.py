@@ -31,7 +31,7 @@ from topologies.plan.config_files import CA_FILE
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.provision.preflight.existing_nodes import ShapeChange, own_containers, present_endpoints
 from topologies.provision.preflight.search_indexes import index_problem
-from topologies.remedies import Remedy, advised, as_message
+from topologies.remedies import Message, Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Credentials, Inventory, NodeEntry
@@ -47,7 +47,7 @@ class ChangePreview:
     """What a change does (`lines`) and why it cannot be made. `change.accept_loss` overrides `losses`, but not `problems`."""
 
     lines: tuple[str, ...] = ()
-    problems: tuple[str, ...] = ()
+    problems: tuple[str | Message, ...] = ()
     losses: tuple[str, ...] = ()
 
 
@@ -107,7 +107,7 @@ def _has_lost_shards(client: docker.DockerClient, state: EngineState, plan: Plan
     return bool(lost_shards(observation, nodes, silent) and lost_shards(with_volumes(observation, nodes, silent), nodes))
 
 
-def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | None:
+def data_refusal(client: docker.DockerClient, state: EngineState, plan: Plan, replaced: Collection[str]) -> str | Message | None:
     """Explain why a change would lose data; None if it would not, or if the nodes cannot be queried.
 
     Nodes may hold more than a lowered memory limit, keys in databases that would be dropped, or the only copy of data in a
@@ -190,14 +190,14 @@ def _data_nodes(change: ShapeChange) -> list[NodeEntry]:
 
 def _slot_moves(
     access: Access, drained: Collection[str], joining: Mapping[str, Headroom]
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
+) -> tuple[tuple[str, ...], tuple[str | Message, ...]]:
     """Which slots would move, and what prevents it."""
     try:
         proposal = propose(access, dict.fromkeys(drained, 0.0), joining=joining, may_restart=True)
     except Unfinished as error:
-        return (f"{error}. `up` does that too, before it moves anything else",), ()
+        return (f"{error!s}. `up` does that too, before it moves anything else",), ()
     except (CheckFailed, Unreachable) as error:
-        return (), (as_message(error),)
+        return (), (error.message,)
     if not proposal.moves:
         return ("no slot has to move",), ()
     details = (*move_lines(proposal), *consequences(proposal))

@@ -13,14 +13,14 @@ from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import LABEL_PREFIX, PORT_LABEL, TEMPORARY_REPLICA, TLS_LABEL, Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.existing_nodes import own_containers
-from topologies.remedies import Advice, Remedy, advised
+from topologies.remedies import Advice, Message, Remedy, advised
 from topologies.spec.engine_versions import UNRECORDED_VERSIONS, reads_data_of, release
 from topologies.spec.fields.stack import LOOPBACK
 from topologies.stack.inventory import database_limit
 from topologies.stack.other_state import adoption_cost, of_other_state
 
 
-def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str, ...]:
+def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str | Message, ...]:
     """Every reason why this plan cannot be carried out on the engines of its Docker hosts; empty when it can.
 
     `own` is the engine of this environment, where a stack on several hosts has its backup agent.
@@ -38,20 +38,20 @@ def problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -
     )
 
 
-def address_problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str, ...]:
+def address_problems(plan: Plan, *states: EngineState, own: EngineState | None = None) -> tuple[str | Message, ...]:
     """Those of `problems` that other addresses or ports would solve."""
     agent = _taken(own, [("the backup agent", agent_container(plan.stack), LOOPBACK, plan.agent_port)]) if own else ()
     return (*_on_each_host((_addresses, _ports), plan, states), *agent)
 
 
 def _on_each_host(
-    looks: Iterable[Callable[[Plan, EngineState], Iterator[str]]], plan: Plan, states: Iterable[EngineState]
-) -> Iterable[str]:
+    looks: Iterable[Callable[[Plan, EngineState], Iterator[str | Message]]], plan: Plan, states: Iterable[EngineState]
+) -> Iterable[str | Message]:
     """Run checks on each host, and deduplicate the problems."""
     return dict.fromkeys(reason for look in looks for state in states for reason in look(plan.on_host(state.docker_host), state))
 
 
-def _foreign_objects(plan: Plan, state: EngineState) -> Iterator[str]:
+def _foreign_objects(plan: Plan, state: EngineState) -> Iterator[str | Message]:
     """Objects with names of this stack that it did not make."""
     containers = {plan.carrier, *(node.container for node in plan.nodes), *(entry.container for entry in planned_endpoints(plan))}
     volumes = {node.volume for node in plan.nodes}
@@ -130,7 +130,7 @@ def _taken(state: EngineState, wanted: Iterable[tuple[str, str, str, int]]) -> I
             )
 
 
-def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
+def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[Message]:
     """Check that all hosts with nodes are managers of the same swarm, as the overlay network requires."""
     states = [state for state in states if plan.on_host(state.docker_host).nodes]
     if not plan.spec.hosts:
@@ -143,7 +143,7 @@ def _swarm(plan: Plan, states: Sequence[EngineState]) -> Iterator[str]:
         yield advised(f"the hosts need a common swarm for their network, but {what}", Remedy.JOIN_HOSTS(plan.stack))
 
 
-def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
+def _changes(plan: Plan, state: EngineState) -> Iterator[str | Message]:
     """Changes of an existing stack that cannot be made online; `change_preview.py` describes those that can."""
     planned = {node.container: node.name for node in plan.nodes}
     network = next((one for one in state.networks if one.name == plan.network), None)
@@ -167,7 +167,7 @@ def _changes(plan: Plan, state: EngineState) -> Iterator[str]:
             )
 
 
-def _inside_ports(plan: Plan, state: EngineState) -> Iterator[str]:
+def _inside_ports(plan: Plan, state: EngineState) -> Iterator[Message]:
     """Refuse to change the listening ports of existing nodes: all nodes must derive each other's ports by the same rule."""
     planned = {node.container: node.labels.get(PORT_LABEL) for node in plan.nodes}
     if any(found.labels.get(PORT_LABEL) != planned[found.name] for found in own_containers(plan, state) if found.name in planned):
@@ -191,7 +191,7 @@ def _encryption(plan: Plan, state: EngineState) -> Iterator[str]:
         )
 
 
-def _kept_data(plan: Plan, state: EngineState) -> Iterator[str]:
+def _kept_data(plan: Plan, state: EngineState) -> Iterator[Message]:
     """Check that the volumes left by a destroyed stack or by removed nodes fit the plan.
 
     While the stack exists, its own nodes hold the data, and that of removed nodes does not matter.
@@ -253,7 +253,7 @@ def _unreadable(plan: Plan, volume: FoundVolume) -> Iterator[str]:
         yield f"it was written by {name} {version}, which {planned} cannot read{why}"
 
 
-def _running_data(plan: Plan, state: EngineState) -> Iterator[str]:
+def _running_data(plan: Plan, state: EngineState) -> Iterator[str | Message]:
     """Nodes whose new engine could not read their data."""
     existing = {container.name for container in state.containers}
     nodes = {node.volume: node for node in plan.data_nodes if node.container in existing}

@@ -9,7 +9,7 @@ from topologies.docker.engine.engine_state import EngineState, FoundContainer, s
 from topologies.plan import outputs
 from topologies.plan.addresses import Addressing, addressing_of
 from topologies.plan.nodes import LABEL_PREFIX, TEMPORARY_REPLICA, Plan, PlannedNode, tls_port_offset
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.ports_and_subnets import BUS_PORT, DATA_PORT, SENTINEL_PORT, TLS_PORT_DISTANCE
 from topologies.stack.inventory import NodeEntry
 
@@ -54,7 +54,7 @@ def own_containers(plan: Plan, state: EngineState) -> tuple[FoundContainer, ...]
     )
 
 
-def renamed_nodes(plan: Plan, state: EngineState) -> Iterator[str]:
+def renamed_nodes(plan: Plan, state: EngineState) -> Iterator[Message]:
     """Describe containers of nodes that were renamed by hand. An update would take each for a node that has to leave."""
     for found in own_containers(plan, state):
         node = found.labels.get(f"{LABEL_PREFIX}.node")

@@ -7,7 +7,7 @@ from topologies.docker.engine.engine_state import EngineState, FoundContainer, F
 from topologies.errors import CheckFailed
 from topologies.plan.nodes import LABEL_PREFIX, PLACES_LABEL, TEMPORARY_REPLICA, node_name, read_places
 from topologies.plan.placement import Place, place_nodes
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 from topologies.spec.fields.stack import Spec
 
 
@@ -17,7 +17,7 @@ class Placement:
 
     places: Mapping[Place, str]
     moved_from: Mapping[str, str] = field(default_factory=dict)
-    problems: tuple[str, ...] = ()
+    problems: tuple[str | Message, ...] = ()
 
 
 def present_places(stack: str, owner: str, state: EngineState, hosts: Collection[str]) -> dict[Place, str]:
@@ -111,7 +111,7 @@ def placement(
     return Placement(places, names, tuple(_problems(spec, stack, moved, away)))
 
 
-def _left_data(stack: str, host: str) -> str:
+def _left_data(stack: str, host: str) -> Message:
     return advised(
         f"host {host} has data of nodes that do not run, and none moves without a running copy of its data",
         Remedy.UP(stack, first=f"let {host} have nodes again"),
@@ -119,7 +119,7 @@ def _left_data(stack: str, host: str) -> str:
     )
 
 
-def _problems(spec: Spec, stack: str, moved: Mapping[Place, str], away: Sequence[str]) -> Iterator[str]:
+def _problems(spec: Spec, stack: str, moved: Mapping[Place, str], away: Sequence[str]) -> Iterator[str | Message]:
     if away:
         yield advised(
             f"nodes join, leave and move only while all hosts answer; undo that change, or wait for {' and '.join(away)}",

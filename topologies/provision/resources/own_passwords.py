@@ -57,7 +57,7 @@ def own_password_inputs(stack: str, spec: Spec, arguments: Arguments | None = No
             # An operator must be able to repair a stack from a shell that lacks the secret.
             if not deployed or deployed.passwords.get(user) != source:
                 raise
-            pulumi.log.warn(f"{missing.args[0].partition('; ')[0]}; {user} keeps the password that it has")
+            pulumi.log.warn(f"{missing.message.reason}; {user} keeps the password that it has")
     return {"own": own, "given": pulumi.Output.secret(pulumi.Output.from_input(given).apply(json.dumps))}
 
 

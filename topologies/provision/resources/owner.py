@@ -42,4 +42,4 @@ def _only_warning(stack: str) -> Iterator[None]:
     try:
         yield
     except ToolkitError as error:
-        pulumi.log.warn(f"the owner id of stack {stack} is not kept with it, so do not change the backend's URL: {error}")
+        pulumi.log.warn(f"the owner id of stack {stack} is not kept with it, so do not change the backend's URL: {error!s}")

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from topologies.paths import state_folder
-from topologies.remedies import Remedy, advised
+from topologies.remedies import Message, Remedy, advised
 
 VARIABLE, FILE_VARIABLE = "PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"
 
@@ -18,7 +18,7 @@ def is_set(environment: Mapping[str, str]) -> bool:
     return VARIABLE in environment or bool(environment.get(FILE_VARIABLE))
 
 
-def describe_wrong(stack: str, environment: Mapping[str, str]) -> str:
+def describe_wrong(stack: str, environment: Mapping[str, str]) -> Message:
     """Which passphrase Pulumi has used, and how to give it the right one. The variable wins over the file."""
     file = environment.get(FILE_VARIABLE)
     used = VARIABLE if VARIABLE in environment or not file else f"{FILE_VARIABLE}={file}"

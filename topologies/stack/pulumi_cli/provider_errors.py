@@ -34,4 +34,4 @@ def _plain_errors() -> Iterator[None]:
         sys.tracebacklimit = 0
         failure = as_failure(error)
         record(failure)
-        raise RuntimeError(f"{MARK}{failure}") from None
+        raise RuntimeError(f"{MARK}{failure!s}") from None

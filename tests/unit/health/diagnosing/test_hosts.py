@@ -35,8 +35,8 @@ def test_primaries_that_have_gathered_on_one_host_are_a_warning() -> None:
     promoted = next(node for node in CLUSTER.data_nodes if node.docker_host == host and node.shard != 1)
     gathered = {name: node for name, node in spread.items() if CLUSTER.node(name).shard != promoted.shard}
     (warning,) = majority_warnings(observed(CLUSTER, gathered | {promoted.name: primary(promoted.name)}), CLUSTER)
-    assert warning.startswith(f"host {host} has 2 of 3 primaries, so its loss would stop all failovers")
-    assert "`redis-topologies hosts spread --stack shop`" in warning
+    assert warning.text.startswith(f"host {host} has 2 of 3 primaries, so its loss would stop all failovers")
+    assert "`redis-topologies hosts spread --stack shop`" in warning.text
 
 
 def test_a_replica_that_was_moved_to_the_host_of_its_primary_is_a_warning() -> None:
@@ -46,7 +46,7 @@ def test_a_replica_that_was_moved_to_the_host_of_its_primary_is_a_warning() -> N
     moved = next(node for node in CLUSTER.data_nodes if node.docker_host == host and node.shard != 1)
     exchanged = primary_of | {moved.name: "node-1-1", "node-1-2": f"node-{moved.shard}-1"}
     first, *_ = shared_hosts(observed(CLUSTER, grouped(CLUSTER, exchanged)), CLUSTER)
-    assert first.startswith(
+    assert first.text.startswith(
         f"node-1-1 and {moved.name}, copies of shard 1, share host {host}; run `redis-topologies hosts spread"
     )
 

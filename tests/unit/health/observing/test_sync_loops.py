@@ -76,4 +76,4 @@ def test_a_wait_ends_only_when_an_attempt_with_the_declared_settings_has_failed(
     *hopeful, last = (looping.check(SimpleNamespace(at=at)) for at in range(0, 70, 10))
     assert not any(hopeful)
     assert live.items() <= INVENTORY.parameters["data"].items()
-    assert "then run `redis-topologies up --stack shop" in last
+    assert "then run `redis-topologies up --stack shop" in last.text

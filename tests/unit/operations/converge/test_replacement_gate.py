@@ -10,7 +10,7 @@ from tests.unit.observations import inventory_of
 from topologies import providers
 from topologies.docker.containers.node_containers import Containers
 from topologies.errors import CheckFailed
-from topologies.health.observing import drift
+from topologies.health import gather
 from topologies.operations.converge import replacement_gate
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import make_plan
@@ -74,7 +74,7 @@ def test_a_node_that_hangs_with_the_only_copy_in_memory_is_not_replaced(
         inventory=inventory, has_run_for_long=lambda _: runs, inspect=lambda _: container, run=lambda *_: loss
     )
     reason = replacement_gate.unknown_loss(cast(Containers, containers), "node-1")
-    assert ("node-1 runs but does not answer" in (reason or "")) == is_kept
+    assert ("node-1 runs but does not answer" in str(reason)) == is_kept
 
 
 def test_a_gate_is_open_without_a_container() -> None:
@@ -101,7 +101,7 @@ def test_what_a_refresh_noted_asks_for_an_update(monkeypatch: pytest.MonkeyPatch
 
 @pytest.mark.parametrize("found", [(), ("node-1: hz is 10, declared 20",)])
 def test_a_refresh_keeps_everything_and_notes_the_drift_of_now(found: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(drift, "describe_drift", lambda _access: found)
+    monkeypatch.setattr(gather, "describe_drift", lambda _access: found)
     outs = ConvergenceProvider().read("c", {**PROPS, "drift": ["an old one"]}).outs
     assert outs == PROPS | ({"drift": list(found)} if found else {})
 
@@ -110,5 +110,5 @@ def test_a_stack_that_does_not_answer_is_noted_and_fails_no_refresh() -> None:
     access = Access.model_validate({"inventory": inventory_of("standalone"), "credentials": {"passwords": {"admin": "x"}}})
     silent = access.inventory.nodes[0].model_copy(update={"host_port": 1})
     gone = access.model_copy(update={"inventory": access.inventory.model_copy(update={"nodes": (silent,)})})
-    (noted,) = drift.describe_drift(gone)
+    (noted,) = gather.describe_drift(gone)
     assert "no node answers" in noted

@@ -126,7 +126,7 @@ def test_a_node_with_the_only_copy_in_memory_does_not_stop_unless_that_was_accep
         return data_loss(observed(inventory, {"node-1": node}), inventory, "node-1")
 
     told = loss()
-    assert told is not None and "would lose its 5 keys" in told
+    assert told is not None and "would lose its 5 keys" in told.text
     assert loss(persistence={"policy": "aof"}) is not None, "what the server does now counts, not what it will do"
     assert loss(keys=0) is None and loss(forgets=False) is None
     assert loss(change={"accept_loss": True}) is None
@@ -141,9 +141,9 @@ def test_a_node_whose_last_snapshot_failed_does_not_stop_with_changes_that_are_i
         node = NodeState("node-1", info=server(keys=5, persistence=files))
         return data_loss(observed(inventory, {"node-1": node}), inventory, "node-1")
 
-    assert "would lose its last 7 changes" in (loss(saved=False) or "")
+    assert "would lose its last 7 changes" in str(loss(saved=False))
     assert loss(saved=True) is loss(saved=False, changes=0) is loss(saved=False, log=True) is None
-    assert "cannot write them to its append-only file" in (loss(saved=True, log=True, written=False) or "")
+    assert "cannot write them to its append-only file" in str(loss(saved=True, log=True, written=False))
 
 
 def test_when_all_nodes_stop_replicas_keep_nothing_that_is_in_memory_only() -> None:

@@ -191,4 +191,4 @@ def test_a_node_that_waits_for_a_person_ends_the_wait(topology: str) -> None:
 
 def test_nobody_waits_for_a_node_whose_container_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Containers, "inspect", lambda _self, _node: None)
-    assert "`redis-topologies up --stack shop`" in Containers(CLUSTER).gave_up([CLUSTER.node(REPLICA)])
+    assert "`redis-topologies up --stack shop`" in Containers(CLUSTER).gave_up([CLUSTER.node(REPLICA)]).text

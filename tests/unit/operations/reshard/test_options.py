@@ -1,12 +1,13 @@
 """Every option of `reshard` has an effect, or is refused."""
 
 import io
+from dataclasses import replace
 
 import pytest
 from typer.testing import CliRunner
 
 from tests.unit.observations import inventory_of
-from topologies.commands.reshard import app, confirm_cost, limits
+from topologies.commands.reshard import app, confirm_cost, limits, plan_json
 from topologies.errors import UsageError
 from topologies.operations.reshard.cost import estimated_seconds
 from topologies.operations.reshard.proposal import Proposal
@@ -14,6 +15,7 @@ from topologies.operations.reshard.slot_groups import groups_of
 from topologies.operations.reshard.slot_plan import Move
 from topologies.operations.reshard.throttle import Limits
 from topologies.provision.lifecycle.confirmation import Declined
+from topologies.remedies import Remedy, advised
 from topologies.servers.slot_keys import Size
 
 MOVE = Move("a", "x", tuple(range(100)))
@@ -64,3 +66,8 @@ def test_a_person_is_asked(monkeypatch):
     confirm_cost(inventory_of("cluster"), emptying(3), yes=True)
     with pytest.raises(Declined):
         confirm_cost(inventory_of("cluster"), emptying(3), yes=False)
+
+
+def test_the_problems_of_a_plan_are_texts_in_json():
+    proposal = replace(emptying(4), sizes=SIZES, problems=(advised("node-2-1 refuses writes", Remedy.UP("shop")),))
+    assert plan_json(proposal)["problems"] == ["node-2-1 refuses writes; run `redis-topologies up --stack shop`"]
