@@ -39,6 +39,7 @@ class Remedy(Enum):
     ROTATE = "rotate"
     HEAL_DRILL = "drill heal"
     ROLLING_RESTART = "drill run rolling-restart"
+    END_SILENCE = "alerts silence off"
     PULUMI = "pulumi"
     CLI = "cli"
 
@@ -60,6 +61,8 @@ class Remedy(Enum):
     RESTORE_WITH_LOSS = "restore --accept-loss", "the data that the stack holds"
     ABANDON_RESTORE = "restore --abandon", "the restore"
     CREATE_BACKUP = "backup create"
+    VERIFY_BACKUP = "backup verify"
+    EXPORT_KEY = "backup export-key"
     REHEARSE_BACKUP = "backup rehearse"
     ACCEPT_BACKUP = "backup accept"
     PRUNE_BACKUPS = "backup prune"
@@ -84,6 +87,7 @@ class Remedy(Enum):
 
     # These change nothing.
     STATUS = "status"
+    CONNECTION = "connection"
     LOGS = "logs"
     LIST_STACKS = "ls"
     LIST_KEPT = "kept list"

@@ -1,9 +1,11 @@
 """Operations with one designated implementation are not reimplemented in other modules."""
 
+import ast
 import re
 
 import pytest
 
+from topologies.commands.main import COMMANDS
 from topologies.paths import PACKAGE
 
 RULES = {
@@ -38,3 +40,30 @@ def test_no_other_module_does_it_by_itself(rule):
     pattern, allowed = RULES[rule]
     found = {path.relative_to(PACKAGE).as_posix() for path in PACKAGE.rglob("*.py") if re.search(pattern, path.read_text())}
     assert found == allowed, rule
+
+
+SPELLED_COMMAND = re.compile(rf"(redis-topologies|\{{PROGRAM\}}) ({'|'.join(COMMANDS)})\b")
+SPELL_COMMANDS = {
+    "monitoring/alerts.py",  # templates, which Prometheus fills in
+    "monitoring/notifications.py",  # the fields of a test alert and of a silence
+    "drills/faults/host_drain.py",  # it names the command that has failed
+    "spec/starter.py",  # comments in a new spec file
+}
+
+
+def strings_of(tree):
+    """The source of all strings and f-strings, without docstrings."""
+    for node in ast.iter_child_nodes(tree):
+        if isinstance(node, ast.JoinedStr | ast.Constant) and not isinstance(tree, ast.Expr):
+            yield ast.unparse(node)
+        else:
+            yield from strings_of(node)
+
+
+def test_messages_take_their_commands_from_a_remedy():
+    found = set()
+    for path in PACKAGE.rglob("*.py"):
+        source = path.read_text()
+        if SPELLED_COMMAND.search(source) and any(map(SPELLED_COMMAND.search, strings_of(ast.parse(source)))):
+            found.add(path.relative_to(PACKAGE).as_posix())
+    assert found == SPELL_COMMANDS

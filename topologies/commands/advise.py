@@ -1,6 +1,5 @@
 """Looks at a running stack for some seconds, and advises what to change: see the guide on tuning."""
 
-import shlex
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Any
@@ -12,6 +11,7 @@ from rich.table import Column, Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, print_json
 from topologies.errors import ExitCode
+from topologies.remedies import Remedy
 from topologies.tuning.collect import collect
 from topologies.tuning.html_report import milliseconds, save
 from topologies.tuning.key_groups import readable
@@ -49,11 +49,17 @@ def main(
     return ExitCode.UNKNOWN if found.sample.unseen else ExitCode.OK
 
 
-def set_commands(stack: str, one: Recommendation | NotMeasurable) -> list[str]:
-    """What applies a piece of advice: its command, or `up` with its changes to the spec."""
-    changes = [f"--set {shlex.quote(f'{path}={value}')}" for path, value in one.spec.items()]
-    command = [one.command] if isinstance(one, Recommendation) and one.command else []
-    return [*([f"redis-topologies up --stack {stack} {' '.join(changes)}"] if changes else []), *command]
+def set_commands(stack: str, finding: Recommendation | NotMeasurable) -> list[str]:
+    """The commands that apply a recommendation: `up` with its changes to the spec, and its own command."""
+    options = []
+    for path, value in finding.spec.items():
+        options += ["--set", f"{path}={value}"]
+    commands = []
+    if options:
+        commands.append(Remedy.UP(stack, *options).command())
+    if isinstance(finding, Recommendation) and finding.command:
+        commands.append(finding.command)
+    return commands
 
 
 def _show(console: Console, found: TuningReport) -> None:

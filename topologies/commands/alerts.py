@@ -6,7 +6,6 @@ from typing import Annotated, Any
 import typer
 from rich.text import Text
 
-from topologies import PROGRAM
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.errors import ExitCode, InvalidInput, UsageError
 from topologies.monitoring.alerts import ALERTS
@@ -127,7 +126,7 @@ def silence(
     if seconds:
         until = day(notifications.silence(seconds, chosen).timestamp())
         print(f"{f'{chosen} of stack {name} is' if chosen else f'all alerts of stack {name} are'} silenced until {until}")
-        print(f"to end that: {PROGRAM} alerts silence off --stack {name}")
+        print(f"to end that: {Remedy.END_SILENCE(name).command()}")
     else:
         print(f"ended {plural(notifications.end_silences(chosen), 'silence')} of stack {name}")
 

@@ -43,6 +43,7 @@ from topologies.commands._command import JsonOption, NameOption, make_console, n
 from topologies.commands._fitting_table import FittingTable
 from topologies.data.digest import Comparison, compare_copies, of_data
 from topologies.errors import ExitCode, Unreachable, UsageError
+from topologies.remedies import Remedy
 from topologies.servers.replies import format_slots
 from topologies.stack.spec_project import SpecStack
 from topologies.stack.stack import Stack
@@ -131,7 +132,8 @@ def show_command(
     context: typer.Context, backup: BackupArgument = "latest", stack: NameOption = None, as_json: JsonOption = False
 ) -> None:
     """Show one backup with its shards."""
-    made = run_job(backups_of(stack_of(context, stack)), protocol.Show(backup))
+    chosen = stack_of(context, stack)
+    made = run_job(backups_of(chosen), protocol.Show(backup))
     if as_json:
         print_json(made.model_dump(mode="json"))
         return
@@ -150,7 +152,7 @@ def show_command(
     summary = (
         f"digest {proof['digest']} of {proof['keys']:,} keys"
         if proof
-        else "no digest yet: redis-topologies backup verify reads it"
+        else f"no digest yet: `{Remedy.VERIFY_BACKUP(chosen, made.id).command()}` reads it"
     )
     console.print(summary)
 

@@ -11,6 +11,7 @@ from topologies.drills.definition import find
 from topologies.drills.run_drills import run_unlocked
 from topologies.drills.runner import DrillRequest, create_folder
 from topologies.errors import ExitCode
+from topologies.remedies import Remedy
 from topologies.testing.start import sandbox
 from topologies.util.plural import plural
 
@@ -32,5 +33,5 @@ def main(
         print_json(summary_of(journal, report))
     else:
         show_journal(journal, report)
-        console.print("the sandbox is removed; for a stack of your own: redis-topologies init shop")
+        console.print(f"the sandbox is removed; for a stack of your own: {Remedy.INIT(None, 'shop').command()}")
     return journal.exit_code

@@ -7,7 +7,6 @@ from typing import Annotated, Any
 
 import typer
 
-from topologies import PROGRAM
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.data.copy.merge import Findings, Key
 from topologies.data.forgotten_files import ForgottenFiles, list_forgotten_files
@@ -50,8 +49,8 @@ def list_folders(context: typer.Context, stack: NameOption = None, as_json: Json
     lines = [f"{kept.name} ({format_bytes(kept.bytes)}): the files {kept.meaning}" for kept in listing.folders]
     if listing.undecided:
         lines.append(
-            f"`{PROGRAM} kept merge --stack {inventory.stack}` brings the missing keys back. To give them up instead, run "
-            f"`{PROGRAM} kept discard --stack {inventory.stack} --accept-loss`"
+            f"`{Remedy.MERGE_KEPT(inventory.stack).command()}` brings the missing keys back. To give them up instead, run "
+            f"`{Remedy.DISCARD_KEPT(inventory.stack).command()}`"
         )
     data = {"folders": list(map(_as_data, listing.folders))}
     return _finish(inventory, listing, data, lines or ["no node has kept files"], as_json, bool(listing.undecided))
@@ -212,6 +211,6 @@ def _finish(
     if as_json:
         print_json({"stack": inventory.stack, **data, "unread": list(listing.unknown)})
     else:
-        unread = [f"{reason}; `{PROGRAM} up --stack {inventory.stack}` starts the node" for reason in listing.unknown]
+        unread = [f"{reason}; `{Remedy.UP(inventory.stack).command()}` starts the node" for reason in listing.unknown]
         make_console().print(*lines, *unread, sep="\n", soft_wrap=True)
     return ExitCode.MISSED if has_missed else ExitCode.UNKNOWN if listing.unknown else ExitCode.OK

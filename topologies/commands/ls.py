@@ -17,6 +17,7 @@ from topologies.docker.engine.labelled_stacks import LabelledStack, stacks_on_ch
 from topologies.errors import ExitCode, ToolkitError, UsageError
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.health.diagnosing.problem_types import StackState
+from topologies.remedies import Remedy
 from topologies.stack.find_project import find_project, project_for_files
 from topologies.stack.other_state import SHARING
 from topologies.stack.program_project import noted_programs
@@ -64,7 +65,7 @@ def main(as_json: JsonOption = False) -> ExitCode:
         if others:
             make_console().print(f"\n{SHARING}.")
     else:
-        print("there is no stack yet; `redis-topologies init shop` writes a spec for one")
+        print(f"there is no stack yet; `{Remedy.INIT(None, 'shop').command()}` writes a spec for one")
     states = {row.state for row in rows}
     if states & {StackState.DEGRADED, StackState.DOWN}:
         return ExitCode.MISSED

@@ -47,6 +47,7 @@ from topologies.migration.source_flows import Status, Watch, now_ms
 from topologies.migration.source_server import Login, SourceLoginRefused
 from topologies.migration.target import stack_as_source
 from topologies.provision.lifecycle.confirmation import confirm_replacing
+from topologies.remedies import Remedy
 from topologies.servers.connect import ForeignTls, foreign_encryption
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec, TopologyName
@@ -94,10 +95,14 @@ class LoginFiles:
     key: Path | None
 
     @property
-    def options(self) -> str:
-        """The files as command-line options, each with a leading space."""
+    def options(self) -> list[str]:
+        """The files as command-line options."""
         named = {"--password-file": self.password, "--ca": self.authority, "--cert": self.certificate, "--key": self.key}
-        return "".join(f" {option} {shlex.quote(str(path))}" for option, path in named.items() if path)
+        words = []
+        for option, path in named.items():
+            if path:
+                words += [option, str(path)]
+        return words
 
 
 @app.command()
@@ -152,10 +157,8 @@ def plan(
     if refusals := [*foresee_refusals(found, facts, spec, modules)]:
         raise CheckFailed("\n  - ".join(("`run` would refuse this source:", *refusals)))
     if stack:
-        console.print(
-            f"next: `redis-topologies up --stack {stack}`, then "
-            f"`redis-topologies migrate run --from {source} --stack {stack}{files.options}`"
-        )
+        migrate = Remedy.MIGRATE(stack, "--from", source, *files.options)
+        console.print(f"next: `{Remedy.UP(stack).command()}`, then `{migrate.command()}`")
 
 
 def with_source_password(fitting: FittingSpec, login: Login, file: Path | None) -> FittingSpec:
@@ -225,7 +228,7 @@ def run(
     """Copy all data while the source is in use, replicate its changes, and compare. Exits when the stack is in sync."""
     files = LoginFiles(password_file, authority, certificate, key)
     if source is None and files.options:
-        raise UsageError(f"--from is missing; add it, or leave out{files.options} to use the login that was stored")
+        raise UsageError(f"--from is missing; add it, or leave out {shlex.join(files.options)} to use the login that was stored")
     access, found = current_access(stack), recorded_source(stack.name) if source is None else find(context, source, files)
     if replace_data:
         confirm_replacing(stack, yes)
@@ -241,7 +244,7 @@ def run(
     make_console().print(
         f"stack {stack} holds what {found.primaries[0]} holds: {plural(compared.keys, 'key')} compared, after {seconds:.1f} s; "
         f"{status.changes:,} changes were passed on meanwhile\n{not_compared(keys, fields)}\n"
-        f"when your applications can reach the stack: `redis-topologies migrate cut-over --stack {stack}`"
+        f"when your applications can reach the stack: `{Remedy.CUT_OVER(stack).command()}`"
     )
 
 

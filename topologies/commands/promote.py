@@ -9,6 +9,7 @@ from topologies.commands._command import JsonOption, StackOption, make_console, 
 from topologies.commands.switchover import publish
 from topologies.errors import ExitCode
 from topologies.operations.promotion import promote, promote_by_force
+from topologies.remedies import Remedy
 from topologies.stack.lock import SWITCHOVER
 
 
@@ -36,7 +37,7 @@ def main(
     if done.standby is None:
         report(
             f"warning: writes at the old site are paused only while {stack} reaches it, so keep applications away from it. "
-            f"Whenever it runs, `redis-topologies status --stack {stack}` says what to do"
+            f"Whenever it runs, `{Remedy.STATUS(stack).command()}` says what to do"
         )
     pause = done.pause_seconds and round(done.pause_seconds, 3)
     if as_json:
@@ -44,7 +45,7 @@ def main(
         print_json({**result, "last_heard_at": heard, "synced_at": synced})
     else:
         after = f" after a pause of {pause} s" if pause else ""
-        make_console().print(f"{stack} takes writes{after}; give applications `redis-topologies connection --stack {stack}`")
+        make_console().print(f"{stack} takes writes{after}; give applications `{Remedy.CONNECTION(stack).command()}`")
     return ExitCode.OK if is_published else ExitCode.MISSED
 
 

@@ -34,7 +34,7 @@ from topologies.operations.reshard.readiness import refusing_targets
 from topologies.operations.reshard.slot_plan import Measure, total
 from topologies.operations.reshard.throttle import Limits
 from topologies.provision.lifecycle.confirmation import confirm
-from topologies.remedies import Message, joined
+from topologies.remedies import Message, Remedy, joined
 from topologies.servers.node_connections import Fleet
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.lock import RESHARD
@@ -145,7 +145,7 @@ def confirm_cost(inventory: Inventory, proposal: Proposal, yes: bool) -> None:
     if proposal.emptied and lacks_voters(inventory, voters):
         cost = (
             f"warning: only {plural(voters, 'shard')} will own slots, and {WHY_THREE}. `status` reports that as a problem until "
-            f"`redis-topologies reshard --stack {inventory.stack}` has given every shard slots again"
+            f"`{Remedy.RESHARD(inventory.stack).command()}` has given every shard slots again"
         )
         confirm(cost, "Move the slots?", yes)
 

@@ -11,6 +11,7 @@ from topologies.health.observing.observation import observe_stack
 from topologies.operations.converge.hand_back import sole_primary
 from topologies.operations.switchover import Switched, switchover
 from topologies.provision.lifecycle.publishing import publish_primary
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import endpoint
 from topologies.stack.inventory import Access
 from topologies.stack.lock import SWITCHOVER
@@ -61,15 +62,16 @@ def publish(stack: Stack, access: Access, name: str, report: Callable[[str], Non
     inventory = access.inventory
     if inventory.published_primary is None:
         return True
-    node, again = inventory.node(name), f"`redis-topologies switchover --stack {inventory.stack} --to {name}`"
+    node = inventory.node(name)
+    again = Remedy.SWITCHOVER(inventory.stack, "--to", name).command()
     report(f"applications reach the primary at {':'.join(map(str, endpoint(node)))} on the host, {node.address} in the network")
     if isinstance(stack, SavedStack):
-        report(f"saved outputs cannot publish that: run {again} in the stack's project, or its next `up` hands the role back")
+        report(f"saved outputs cannot publish that: run `{again}` in the stack's project, or its next `up` hands the role back")
         return True
     try:
         publish_primary(stack, inventory, name)
     except ToolkitError as error:
-        report(f"the output `connection` still leads to {inventory.published_primary}: {error!s}; {again} publishes {name}")
+        report(f"the output `connection` still leads to {inventory.published_primary}: {error!s}; `{again}` publishes {name}")
         return False
     report("the url of the output `connection` leads there; give it to applications that hold the old one")
     return True

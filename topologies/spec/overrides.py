@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from topologies.errors import InvalidInput
+from topologies.remedies import Remedy
 from topologies.spec.error_messages import path_of
 from topologies.spec.field_paths import FREE_SECTIONS, all_fields, general_path, listed, names_in, near
 from topologies.spec.problems import NO_VALUE, SpecFinding
@@ -23,7 +24,8 @@ def apply_overrides(document: YamlDocument, overrides: Mapping[str, str]) -> Non
 def describe_overrides(stack: str, overrides: Mapping[str, str]) -> str:
     """A reminder that editing these fields in the spec changes nothing."""
     listed_values = ", ".join(f"{path}={value}" for path, value in sorted(overrides.items()))
-    return f"set over the spec: {listed_values}; to end that: redis-topologies up --stack {stack} --unset {min(overrides)}"
+    unset = Remedy.UP(stack, "--unset", min(overrides))
+    return f"set over the spec: {listed_values}; to end that: {unset.command()}"
 
 
 def _apply(document: YamlDocument, name: str, text: str) -> Iterator[SpecFinding]:

@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from topologies.remedies import Remedy
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.stack import Spec
 from topologies.spec.overrides import apply_overrides
@@ -48,7 +49,7 @@ def edited_fields(deployed: Spec, declared: Spec) -> list[str]:
 
 
 def describe_edits(stack: str, fields: list[str]) -> str:
-    return f"{PENDING} ({', '.join(fields)}); only `redis-topologies up --stack {stack}` applies them"
+    return f"{PENDING} ({', '.join(fields)}); only `{Remedy.UP(stack).command()}` applies them"
 
 
 def _fits(deployed: EngineSpec, declared: EngineSpec) -> bool:

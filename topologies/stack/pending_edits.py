@@ -8,6 +8,7 @@ from functools import cache
 from typing import Any
 
 from topologies.errors import InvalidInput
+from topologies.remedies import Blank, Remedy
 from topologies.stack import deployed_settings
 from topologies.stack.absent_hosts import excluded
 from topologies.stack.deployed_spec import PENDING, VARIABLE, deployed_spec, describe_edits, edited_fields
@@ -44,13 +45,14 @@ def edit_notes(stack: Stack, changes: Mapping[str, str] | None = None) -> tuple[
     if not isinstance(stack, SpecStack) or not (deployed := deployed_spec(stack.home.export(), stack.name, changes)):
         return ()
     if not (file := stack.spec_file()).exists():
-        return (f"the spec {file} is gone; if it has moved, run `redis-topologies up FILE --stack {stack}` with its new path",)
+        up = Remedy.UP(stack, Blank("FILE"))
+        return (f"the spec {file} is gone; if it has moved, run `{up.command()}` with its new path",)
     # Without its encrypted settings, a section would look edited or incomplete.
     secret = {path.partition(".")[0] for path in stack.config.encrypted_settings()}
     try:
         declared = stack.declared_spec()
     except InvalidInput:
-        return () if secret else (f"{PENDING}, and {file} is not valid; `redis-topologies up --stack {stack}` says why",)
+        return () if secret else (f"{PENDING}, and {file} is not valid; `{Remedy.UP(stack).command()}` says why",)
     fields = [path for path in edited_fields(deployed, declared) if path.partition(".")[0] not in secret]
     return (describe_edits(stack.name, fields),) if fields else ()
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping, Sequence
 
+from topologies.remedies import Remedy
 from topologies.tuning.estimates import DEFAULT_LOG_FACTOR, HIGHEST, accesses
 from topologies.tuning.key_groups import KeyGroup, WeightedKey, readable, weighted
 from topologies.tuning.key_sampler import GENERAL_ENCODINGS, LARGEST_MEASURED_BYTES
@@ -132,7 +133,7 @@ def _reload(stack: str, keeps_data: bool) -> str:
         return "Write the keys again: a server chooses the encoding of a key when it is created."
     return (
         f"Restart the nodes one after the other, `docker restart redis-{stack}-NODE`, "
-        "and wait until `redis-topologies status` shows "
+        f"and wait until `{Remedy.STATUS(stack).command()}` shows "
         "it in sync: a server chooses the encodings when it loads its keys."
     )
 

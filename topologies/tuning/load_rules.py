@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from topologies.remedies import Remedy
 from topologies.spec.modules import time_series
 from topologies.tuning.estimates import percentile
 from topologies.tuning.field_expiry import RESTART_REMEDY, commands_that_a_restart_undoes
@@ -92,13 +93,13 @@ def uneven_load(sample: StackSample) -> Iterator[Recommendation]:
         return
     fair = total / len(loads)
     weights = {name: min(1.0, max(0.1, fair / load)) for name, load in loads.items() if load > fair}
+    listed = ",".join(f"{name}={weight:.2g}" for name, weight in weights.items())
     yield Recommendation(
         "uneven-load",
         f"{busiest} carries {loads[busiest] / total:.0%} of the load of {len(loads)} shards",
         tuple(f"{name}: busy with commands for {load:.1%} of the time" for name, load in loads.items()),
         "Move slots to the other shards. Slots with a hot key keep their load wherever they are.",
-        command=f"redis-topologies reshard --stack {sample.stack} --weights "
-        + ",".join(f"{name}={weight:.2g}" for name, weight in weights.items()),
+        command=Remedy.RESHARD(sample.stack, "--weights", listed).command(),
     )
 
 

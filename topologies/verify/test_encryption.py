@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from topologies.remedies import Remedy
 from topologies.security.certificate_authority import new_authority
 from topologies.security.certificate_lifetimes import alarm_time
 from topologies.servers.connect import is_redis_at
@@ -45,4 +46,4 @@ def test_a_client_who_trusts_other_authorities_refuses_the_certificate(node: Sub
 def test_the_certificate_does_not_expire_soon(node: Subject) -> None:
     shown = certificate(node, node.entry.host)
     begins, expires = (ssl.cert_time_to_seconds(shown[name]) for name in ("notBefore", "notAfter"))
-    assert time.time() < alarm_time(begins, expires), f"it expires on {shown['notAfter']}; `redis-topologies up` renews it"
+    assert time.time() < alarm_time(begins, expires), f"it expires on {shown['notAfter']}; `{Remedy.UP().command()}` renews it"

@@ -5,6 +5,7 @@ from urllib.parse import quote
 
 import docker
 
+from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
 from topologies.verify.subject import LABEL, SHORT_LIVED, Subject
 
@@ -32,7 +33,8 @@ def found_in(text: str, access: Access) -> list[str]:
 
 def test_every_user_has_a_long_password_of_its_own(access: Access) -> None:
     generated = [password for user, password in passwords(access).items() if user not in access.inventory.own_password_users]
-    assert min(map(len, generated)) >= 32, "`redis-topologies rotate passwords` replaces a password that was once your own"
+    rotate = Remedy.ROTATE(None, "passwords")
+    assert min(map(len, generated)) >= 32, f"`{rotate.command()}` replaces a password that was once your own"
     assert len(set(generated)) == len(generated)
 
 

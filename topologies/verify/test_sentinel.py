@@ -2,6 +2,7 @@
 
 import pytest
 
+from topologies.remedies import Remedy
 from topologies.servers.node_connections import endpoint
 from topologies.servers.replies import SentinelEntry, items, pairs, sentinel_entry
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL
@@ -90,7 +91,7 @@ def test_no_application_user_may_publish_on_the_channel_of_the_sentinels(data_no
     allowed = [user for user in users if data_node.may(user, f"PUBLISH {SENTINEL_CHANNEL} 1")]
     assert not allowed, (
         f"{data_node.name} lets {', '.join(allowed)} publish on {SENTINEL_CHANNEL}, which sentinels trust; leave that channel "
-        f"out of the rules under `users`, and run `redis-topologies up --stack {inventory.stack}`"
+        f"out of the rules under `users`, and run `{Remedy.UP(inventory.stack).command()}`"
     )
 
 

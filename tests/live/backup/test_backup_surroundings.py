@@ -6,8 +6,10 @@ from tests.live.append_only import await_expiry, field_expiries, renew, write_sh
 from tests.live.backup.test_archive_agent import restore, servers_second, wait_archived
 from tests.live.backup.test_backup import listed
 from tests.live.contents import contents
+from tests.live.following import follow
 from tests.live.harness import throw_away_stack
 from tests.live.rest import rest_server
+from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
 
 pytestmark = [pytest.mark.live, pytest.mark.full]
@@ -57,5 +59,5 @@ def test_prune_does_not_claim_what_the_repository_has_refused(stack):
 def test_verify_says_what_it_has_compared(stack):
     stack.script("backup", "create", "--no-digest").ok()
     stack.script("backup", "verify", "--no-digest").ok().says("only checksums were compared")
-    stack.script("backup", "verify").ok().says("there was none to compare with")
+    follow(Remedy.VERIFY_BACKUP, stack.script("backup", "show").ok(), stack.env).ok().says("there was none to compare with")
     stack.script("backup", "verify").ok().says("digest compared")

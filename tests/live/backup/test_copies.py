@@ -1,6 +1,7 @@
 """Copies of a stack that its backups make: a rehearsal when it is due, and a new cluster of another number of shards."""
 
 import dataclasses
+import json
 from collections.abc import Iterator
 
 import pytest
@@ -67,8 +68,8 @@ def test_a_rehearsal_that_fails_turns_the_stack_red_and_leaves_nothing_behind(st
 
 
 def test_status_reminds_until_the_key_was_exported(stack: Stack) -> None:
-    assert "export-key" in stack.script("status").text
-    stack.script("backup", "export-key", text="correct horse battery").ok()
+    warnings = json.loads(stack.script("status", "--json").output)["warnings"]
+    follow(Remedy.EXPORT_KEY, "\n".join(warnings), stack.env, text="correct horse battery").ok()
     assert "export-key" not in stack.script("status").text
 
 

@@ -163,7 +163,7 @@ class TestReceiversThatFail:
 
 
 def test_a_silence_holds_back_alerts_but_no_tests_or_heartbeats(stack: Stack, web: WebServer) -> None:
-    command(stack, "alerts", "silence", "2h").ok().says("all alerts", "silenced until")
+    silenced = command(stack, "alerts", "silence", "2h").ok().says("all alerts", "silenced until")
     web.requests.clear()
     access = stack.access()
     link = Link(access, access.inventory.nodes[0])
@@ -177,7 +177,7 @@ def test_a_silence_holds_back_alerts_but_no_tests_or_heartbeats(stack: Stack, we
     stack.script("status").ok().says("all alerts are silenced until")
     command(stack, "alerts", "test").ok()
     assert not web.received(text=alert)
-    command(stack, "alerts", "silence", "off").ok().says("ended 1 silence")
+    follow(Remedy.END_SILENCE, silenced, stack.env).ok().says("ended 1 silence")
     wait_until("its notification", lambda: "" if web.received(PATHS["discord"], alert) else "none", SCRAPE_SECONDS)
     wait_until("a heartbeat", lambda: "" if web.received(HEARTBEAT) else "none", NEXT_HEARTBEAT_SECONDS)
 

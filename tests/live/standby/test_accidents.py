@@ -187,7 +187,9 @@ def test_both_sites_name_the_same_way_out_of_two_primaries(sites):
     outdated = f"{sites.source.name} is the outdated one"
     assert_guide_shows(sites, sites.standby.script("status").failed(ExitCode.MISSED), "the outdated one")
     sites.source.script("status").failed(ExitCode.MISSED).says(outdated)
-    follow(Remedy.PROMOTE, sites.source.script("promote").failed(ExitCode.MISSED).says(outdated), sites.source.env).ok()
+    refused = sites.source.script("promote").failed(ExitCode.MISSED).says(outdated)
+    promoted = follow(Remedy.PROMOTE, refused, sites.source.env).ok()
+    follow(Remedy.CONNECTION, promoted, sites.source.env).ok().says(sites.standby.access().inventory.data_nodes[0].host)
     promote(sites.source)
     assert lost(sites.source.access(), ledger) == []
 

@@ -67,7 +67,7 @@ def judge(
         if last and last["state"] != "passed":
             problems.append(advised(f"the last {kind} failed: {last['reason']}", *advice))
     if success and not status.get("exported"):
-        hints.append(f"nobody can read the backups without this machine: redis-topologies backup export-key --stack {stack}")
+        hints.append(f"nobody can read the backups without this machine: {Remedy.EXPORT_KEY(stack).command()}")
     return BackupHealth(", ".join(parts), tuple(problems), tuple(hints))
 
 

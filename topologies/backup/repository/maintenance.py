@@ -158,10 +158,10 @@ def _checks(job: JobContext, read_data: bool) -> Iterator[BackupCheck]:
     yield _newest(job, [entry for entry in complete if entry.id not in damaged])
     proven = [entry for entry in complete if entry.is_proven and entry.id not in damaged]
     text = f"{proven[-1].id} was verified" if proven else "no sound backup was ever verified"
-    yield BackupCheck("verified", bool(proven), text, f"redis-topologies backup verify latest --stack {job.stack}")
+    yield BackupCheck("verified", bool(proven), text, Remedy.VERIFY_BACKUP(job.stack, "latest").command())
     exported = job.home.status().get("exported")
     text = "the key was exported" if exported else "nobody can read these backups without the volume of this machine"
-    yield BackupCheck("key", bool(exported), text, f"redis-topologies backup export-key --stack {job.stack}")
+    yield BackupCheck("key", bool(exported), text, Remedy.EXPORT_KEY(job.stack).command())
 
 
 def _integrity(job: JobContext, arguments: tuple[str, ...]) -> None:

@@ -58,7 +58,7 @@ from topologies.util.waiting import wait_until
 
 SLOWEST_LOAD_BYTES_PER_SECOND = 20e6
 """Sets the timeout of a load. Servers typically load about 380 MB/s."""
-OPEN = "open to applications; if interrupted from here on, run `redis-topologies up` for the replicas"
+OPEN = f"open to applications; if interrupted from here on, run `{Remedy.UP().command()}` for the replicas"
 Proof = Literal["files", "digest", "none"]
 """How the data is verified before the stack opens. If the check by files is inconclusive, digests are compared."""
 

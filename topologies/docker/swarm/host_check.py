@@ -164,7 +164,7 @@ def find_host_problems(facts: Sequence[HostFacts], plan: Plan) -> Iterator[HostP
                 leave = f"docker -H {plan.spec.hosts[one.name].docker} swarm leave --force"
                 remedy = f"run `docker node promote` for it on a manager, or `{leave}`"
                 yield HostProblem(one.name, "its engine is in a swarm that it does not manage", remedy)
-        yield HostProblem("", "the hosts have no common swarm", f"run redis-topologies hosts join --stack {plan.stack}")
+        yield HostProblem("", "the hosts have no common swarm", f"run {Remedy.JOIN_HOSTS(plan.stack).command()}")
 
 
 def _version(facts: HostFacts) -> tuple[int, ...]:

@@ -3,6 +3,7 @@
 import redis
 
 from topologies.health.observing.observation import Observation
+from topologies.remedies import Remedy
 from topologies.servers.connect import open_client
 from topologies.servers.node_connections import IDENTITY_PARAMETER, identity
 from topologies.stack.endpoint_entry import EndpointEntry, Purpose
@@ -24,7 +25,9 @@ def misrouting(access: Access, entry: EndpointEntry, primary: str) -> str | None
     try:
         found = node_behind(access, entry)
     except redis.TimeoutError:
-        return f"{where} leads nowhere, but {primary} is primary; `docker logs {entry.container}` tells why"
+        return (
+            f"{where} leads nowhere, but {primary} is primary; `{Remedy.DOCKER_LOGS(None, entry.container).command()}` tells why"
+        )
     except redis.RedisError as error:
         return f"{where} does not serve clients: {error}"
     return None if found == primary else f"{where} leads to {found or 'another server'}, but {primary} is primary"

@@ -20,6 +20,7 @@ from topologies.errors import CheckFailed, ToolkitError
 from topologies.health.observing.observation import Observation, closed_reason, observe_stack
 from topologies.health.observing.parameters import declared_limits
 from topologies.plan.nodes import LABEL_PREFIX
+from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import CHECK, FILE, is_for_migration, is_given_up, with_closed_for
 from topologies.servers.declared_users import user_changes, users_for
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Command, Fleet, Link, title_of
@@ -183,7 +184,9 @@ def telling_what_stays_closed(access: Access, report: Report) -> Iterator[None]:
             if (observation := observe_stack(access)).closed_nodes:
                 report(closed_reason(observation).text)
         except ToolkitError as error:
-            report(f"nodes may still be closed to applications ({error!s}); see `redis-topologies status`")
+            report(
+                f"nodes may still be closed to applications ({error!s}); see `{Remedy.STATUS(access.inventory.stack).command()}`"
+            )
         raise
 
 

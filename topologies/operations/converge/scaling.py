@@ -44,7 +44,7 @@ from topologies.operations.reshard.module_state import RESTART_REASON, without_r
 from topologies.operations.reshard.move_slots import abort, carry_out
 from topologies.operations.reshard.proposal import Proposal, Unfinished, propose
 from topologies.operations.switchover import switchover
-from topologies.remedies import Remedy
+from topologies.remedies import Remedy, advised
 from topologies.servers.hidden_keys import await_trim
 from topologies.servers.node_connections import IDENTITY_PARAMETER, Fleet, Link, identity
 from topologies.servers.replies import info_fields, items, role, sentinel_entry, text
@@ -62,7 +62,7 @@ ROUNDS = 5
 FORGET_SECONDS = 60.0
 POLL_SECONDS = 0.1
 PROGRESS_SECONDS = 2.0
-AGAIN = "nothing was removed, run `up` once more"
+AGAIN = advised("nothing was removed", Remedy.UP(when="to try again"))
 LEFT = "left"
 """Word in the process title of a node that has left: it empties its volume when it stops (topologies/node/handover.sh)."""
 
@@ -194,7 +194,7 @@ def _hand_over(fleet: Fleet, whole: Access, target: Inventory, change: Change, r
             _reassign_replicas(fleet, whole, observation, found, report)
         else:
             return
-    raise CheckFailed(f"nodes that leave became primaries again and again; {AGAIN}")
+    raise CheckFailed("nodes that leave became primaries again and again; ", AGAIN)
 
 
 def _is_formed_for_restore(observation: Observation) -> bool:
@@ -293,7 +293,7 @@ def _require_empty(observation: Observation, leaving: Collection[NodeEntry]) -> 
         if state.cluster is None:
             continue  # it died; what it served is served by others, or the move of slots would have failed
         if state.cluster.slots:
-            raise CheckFailed(f"{node.name} was to leave and serves slots again; {AGAIN}")
+            raise CheckFailed(f"{node.name} was to leave and serves slots again; ", AGAIN)
         if state.is_primary and state.keys:
             stack = observation.stack
             raise CheckFailed(
@@ -307,7 +307,7 @@ def _empty_node(link: Link, inventory: Inventory) -> None:
     """Delete the data of a node that has left, so that its volume cannot bring it back later."""
     link.ensure_ours()
     if info_fields(text(link.ask("CLUSTER", "INFO"))).get("cluster_known_nodes") != "1":
-        raise CheckFailed(f"{link.node.name} was to leave and still knows other nodes; {AGAIN}")
+        raise CheckFailed(f"{link.node.name} was to leave and still knows other nodes; ", AGAIN)
     link.ask("CONFIG", "SET", MIN_REPLICAS, 0)  # it has no replicas any more
     link.ask("FLUSHALL")
     _mark_left(link, inventory)
@@ -326,7 +326,7 @@ def _detach(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
         link.ensure_ours()
         link.try_all([("ACL", "SETUSER", "sentinel", "off"), ("CLIENT", "KILL", "USER", "sentinel")])
         if role(link.ask("ROLE")).role == "primary":
-            raise CheckFailed(f"{node.name} was to leave and became primary; {AGAIN}")
+            raise CheckFailed(f"{node.name} was to leave and became primary; ", AGAIN)
         link.ask("CONFIG", "SET", "replica-announced", "yes")  # on a standby, this ends topologies/node/standby.sh
         link.ask("REPLICAOF", *PLACEHOLDER)
         link.ask("CONFIG", "REWRITE")

@@ -18,7 +18,7 @@ from topologies.operations.standby.record import recorded_site
 from topologies.operations.standby.site import Site, answering, foreign_source, other_site
 from topologies.operations.standby.source import Source, read_source
 from topologies.operations.standby.two_primaries import TwoPrimaries, claim_of, compare_sites
-from topologies.remedies import Remedy
+from topologies.remedies import Remedy, advised
 from topologies.servers.node_connections import Fleet
 from topologies.spec.checks.standby import can_be_site
 from topologies.spec.fields.stack import Spec
@@ -48,7 +48,8 @@ def require_source(stack: str, spec: Spec) -> None:
     _require_fit(stack, spec, Source.of(source.access))
     if named := source.inventory.declared.standby_of:
         if named.stack != stack:
-            raise InvalidInput(f"stack {source.name} is linked to {named.stack}; remove its standby_of, and run `up` on it")
+            unlink = Remedy.UP(source.name, first="remove its standby_of")
+            raise InvalidInput(advised(f"stack {source.name} is linked to {named.stack}", unlink))
     elif (present := other_site(source.access, source.read(answering(observe_stack(source.access))))) and present.name != stack:
         raise InvalidInput(f"stack {source.name} has the standby {present.name} already, and can have only one")
 
@@ -282,7 +283,7 @@ def update_standby(access: Access, observation: Observation, report: Report) -> 
             raise Unreachable(silent[0])
         require_compatible(other.name, other.inventory.declared, site.inventory)
     except ToolkitError as error:
-        report(f"warning: the other site needs `redis-topologies up --stack {known}`: {error!s}")
+        report(f"warning: the other site needs `{Remedy.UP(known).command()}`: {error!s}")
 
 
 def await_standby_after_restore(access: Access, report: Report) -> None:
@@ -296,7 +297,7 @@ def await_standby_after_restore(access: Access, report: Report) -> None:
         report(f"waiting for the standby {other.name}, which keeps its data aside before it follows")
         with Fleet(other.access) as fleet:
             await_links(other, fleet, [node.name for node in other.inventory.data_nodes], access.inventory.stack, report)
-        report(f"`redis-topologies kept list --stack {other.name}` shows the data from before the restore")
+        report(f"`{Remedy.LIST_KEPT(other.name).command()}` shows the data from before the restore")
     except ToolkitError as error:
         report(f"warning: the backup is restored, but the standby does not follow: {error!s}")
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from topologies.operations.rotation.authority import authority_term
+from topologies.remedies import Remedy
 from topologies.security.rotation_phases import Rotations
 from topologies.servers.tls_handshake import PEM_END
 from topologies.stack.inventory import Inventory
@@ -37,7 +38,7 @@ def describe(rotations: Rotations, inventory: Inventory, now: datetime) -> Itera
         return
     yield from deadlines(rotations, now)
     if not is_waiting(rotations, inventory) or (rotations.ends and rotations.ends <= now):
-        command = f"redis-topologies rotate --stack {inventory.stack} --if-due"
+        command = Remedy.ROTATE(inventory.stack, "--if-due").command()
         yield f"a rotation is not finished; unless one is running, continue it: `{command}`"
 
 
@@ -50,7 +51,7 @@ def _own_deadlines(inventory: Inventory, now: datetime) -> Iterator[str]:
     expired = expired_passwords(inventory, now)
     for user, login in inventory.logins.items():
         if user in expired:
-            command = f"redis-topologies rotate --stack {inventory.stack} --if-due"
+            command = Remedy.ROTATE(inventory.stack, "--if-due").command()
             yield f"an old password of {user} is still valid after its grace period; `{command}` revokes it"
         elif login.expires:
             yield f"the old password of {user} is valid until {_time(max(login.expires.values()))}"
@@ -74,7 +75,7 @@ def authority_warning(inventory: Inventory, now: datetime) -> str | None:
     how = (
         "docs/guide/tls.md#change-the-authority says how to replace it"
         if inventory.declared.tls.ca
-        else f"`redis-topologies rotate --stack {inventory.stack} --if-due` begins to replace it"
+        else f"`{Remedy.ROTATE(inventory.stack, '--if-due').command()}` begins to replace it"
     )
     verb = "expires" if now.timestamp() < term.expires else "expired"
     return f"the certificate authority {verb} on {day(term.expires)}, and all certificates with it; {how}"

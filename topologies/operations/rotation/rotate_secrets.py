@@ -88,7 +88,8 @@ def new_certificates(rotations: Rotations, inventory: Inventory, base: Path = Pa
     folder = _require_certificates(inventory, base)
     if folder and not (folder / CA_KEY).exists():
         raise UsageError(
-            f"the certificates of stack {inventory.stack} were issued elsewhere; replace those in {folder}, then run `up`"
+            f"the certificates of stack {inventory.stack} were issued elsewhere",
+            Remedy.UP(inventory.stack, first=f"replace those in {folder}"),
         )
     return rotations.model_copy(update={"certificates": Rotation(generation=int(time.time()), phase="done")})
 

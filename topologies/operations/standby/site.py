@@ -19,6 +19,7 @@ from topologies.health.observing.observation import Observation
 from topologies.operations.standby.record import Record, parse_record, recorded_site
 from topologies.operations.standby.source import Source, read_source
 from topologies.plan.config_files import CONFIG, SCRIPTS
+from topologies.remedies import Remedy
 from topologies.spec.fields.stack import Spec
 from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access
@@ -58,7 +59,8 @@ class Site:
         self._run(names, lambda _: "rm -f " + " ".join(f"{FOLDER}/{file}" for file in files))
 
     def follower(self, names: Iterable[str], command: Literal["start", "stop", "probe", "fence"]) -> None:
-        script, remedy = f"{CONFIG}/{SCRIPTS}/standby.sh", f"run redis-topologies up --stack {self.name} with this release first"
+        script = f"{CONFIG}/{SCRIPTS}/standby.sh"
+        remedy = f"run {Remedy.UP(self.name).command()} with this release first"
         self._run(names, lambda name: f"if [ -e {script} ]; then sh {script} {CONFIG}/{name} {command}; else ! echo {remedy}; fi")
 
     def _run(

@@ -327,7 +327,7 @@ def _handle_volumes(
     names = volumes_of(engines, stack, owner)
     unlabelled = [name for client in engines for name in unlabelled_volumes(client, stack.name)]
     if data == "keep" and (left := sorted({*names, *unlabelled})):
-        print(f"down: kept the volumes {', '.join(left)}; `redis-topologies up --stack {stack}` uses them again")
+        print(f"down: kept the volumes {', '.join(left)}; `{Remedy.UP(stack).command()}` uses them again")
         print(f"down: to delete them: {delete.command()}")
         return
     for client, name in [(one, name) for one in engines for name in volumes_of([one], stack, owner)]:

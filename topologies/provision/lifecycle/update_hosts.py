@@ -70,7 +70,7 @@ def clean_former_places(stack: Stack, spec: Spec, state: StackState) -> None:
 
 
 def report_absent(stack: Stack, absent: Sequence[str]) -> ExitCode:
-    _report(f"host {' and '.join(absent)} was left as it is: run `redis-topologies up --stack {stack}` again when it answers")
+    _report(f"host {' and '.join(absent)} was left as it is: run `{Remedy.UP(stack).command()}` again when it answers")
     return ExitCode.MISSED
 
 

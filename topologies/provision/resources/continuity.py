@@ -14,7 +14,7 @@ from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.provision.resources.as_deployed import settings_as_deployed
 from topologies.provision.resources.running_program import running_home
 from topologies.provision.resources.topology import TopologyArgs
-from topologies.remedies import advised
+from topologies.remedies import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import deployed_settings, kept
 from topologies.stack.deployed_settings import SECRET, Deployed, Settings
@@ -44,7 +44,7 @@ def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClie
         if os.environ.get("PULUMI_SKIP_CHECKPOINTS", "").lower() in ("1", "true") and failure_log.VARIABLE not in os.environ:
             pulumi.log.warn(
                 f"with PULUMI_SKIP_CHECKPOINTS, plain Pulumi cannot renew the copy of the state on the Docker hosts of stack "
-                f"{stack}; afterwards run `redis-topologies recover --stack {stack}`, which does that"
+                f"{stack}; afterwards run `{Remedy.RECOVER(stack).command()}`, which does that"
             )
     return str(generation)
 
@@ -73,7 +73,7 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
     if record and not (args.has_volumes or has_other_source):  # no refusal: removing the volumes is a way to delete the data
         pulumi.log.warn(
             f"the volumes that stack {stack} kept when it went down are gone, so it starts empty, with new passwords. If it has "
-            f"a backup, `redis-topologies restore --stack {stack}` brings that back"
+            f"a backup, `{Remedy.RESTORE(stack).command()}` brings that back"
         )
     if args.existing:  # an `up` has failed after it created them
         return args

@@ -77,7 +77,7 @@ def announce_grace(stack: str, logins: Mapping[str, Any] | None) -> None:
         if ends := [datetime.fromisoformat(moment) for moment in login.get("expires", {}).values()]:
             pulumi.log.info(
                 f"the old password of {user} stays valid until {max(ends):%Y-%m-%d %H:%M:%S} UTC; after that, the next `up` or "
-                f"`redis-topologies rotate --stack {stack} --if-due` revokes it"
+                f"`{Remedy.ROTATE(stack, '--if-due').command()}` revokes it"
             )
 
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 
+from topologies.remedies import Remedy
 from topologies.spec.field_paths import listed, near
 from topologies.spec.fields.engine import EngineSpec
 from topologies.spec.fields.stack import ParameterValue, Spec
@@ -37,7 +38,7 @@ def parameters(spec: Spec) -> Iterator[SpecFinding]:
             "engine.version",
             engine.version,
             f"whose parameters are not on record, so {listed(spec.parameters)} cannot be checked here",
-            f"`redis-topologies up` tries them on a server first; on record are {versions}",
+            f"`{Remedy.UP().command()}` tries them on a server first; on record are {versions}",
             "parameters",
         )
 

@@ -10,6 +10,7 @@ from zoneinfo import ZoneInfo
 from cronsim import CronSim, CronSimError
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
+from topologies.remedies import Remedy
 from topologies.spec.time_zones import time_zone
 from topologies.util.byte_sizes import MIB, Bytes
 from topologies.util.user_files import read_pem
@@ -46,10 +47,8 @@ def _location(value: str) -> str:
         return value
     if value.startswith(REMOTE):
         if _LOGIN.search(value):
-            raise ValueError(
-                "holds a password; leave it out and store it: redis-topologies backup secret RESTIC_REST_PASSWORD "
-                "(its value on stdin)"
-            )
+            store = Remedy.STORE_SECRET(None, "RESTIC_REST_PASSWORD")
+            raise ValueError(f"holds a password; leave it out and store it: {store.command()} (its value on stdin)")
         return value
     if not value.startswith("/"):
         raise ValueError(
