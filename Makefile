@@ -22,7 +22,7 @@ RESTART := tests/live/hosts/test_engine_restart.py
 SLOW := $(LIVE) --ignore $(RESTART) tests/live tests/drills
 
 .PHONY: help setup images plan up down status drift console metrics-config cli drill matrix verify check test test-live test-full \
-	test-release test-rotation soak explore bench lint docs
+	test-release test-rotation soak explore bench lint generate docs
 
 help: ## This list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -105,6 +105,12 @@ lint: ## Style, types, import directions, shell scripts
 		for check in "ruff check ." "ruff format --check ." "mypy" "lint-imports" "bash toolchain/lint_shell.sh"; do \
 			$$check || failed=10; \
 		done; exit $$failed
+
+generate: ## Write all generated files: the spec's schema and arguments, reference pages, runbook, dashboards, golden files
+	@bash toolchain/steps/python.sh >&2; $(ENV); \
+		python -m pip install --quiet --disable-pip-version-check --require-hashes --requirement toolchain/dashboards.txt; \
+		for module in topologies.spec.schema toolchain.manual.{guarantees,python,runbook,spec} toolchain.dashboards; do python -m $$module; done; \
+		pytest -q --update-golden tests/unit/commands/test_plan.py tests/unit/plan/test_nodes.py
 
 docs: ## The documentation as a web site in site/; a broken link fails
 	@bash toolchain/steps/python.sh >&2; $(ENV); \

@@ -1,7 +1,4 @@
-"""Makes the Grafana dashboards in topologies/monitoring/dashboards. Change the panels here, then write the files again:
-
-python -m pip install --require-hashes --requirement toolchain/dashboards.txt && python -m toolchain.dashboards
-"""
+"""Makes the Grafana dashboards in topologies/monitoring/dashboards. Change the panels here, then run `make generate`."""
 
 import json
 from collections.abc import Mapping

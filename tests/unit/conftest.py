@@ -1,4 +1,4 @@
-"""Golden files: what a pure function gives, kept as a readable file. `pytest tests/unit --update-golden` writes them anew."""
+"""Golden files: what a pure function gives, kept as a readable file. `make generate` writes them anew."""
 
 import uuid
 from collections.abc import Callable
@@ -27,8 +27,8 @@ def golden(request: pytest.FixtureRequest) -> Callable[[str, str], None]:
         target = GOLDEN / name
         if request.config.getoption("--update-golden", default=False):
             target.write_text(text)
-        assert target.is_file(), f"{target} does not exist; write it with: pytest tests/unit --update-golden"
-        assert text == target.read_text(), f"differs from {target}; if that is meant: pytest tests/unit --update-golden"
+        assert target.is_file(), f"{target} does not exist; write it with: make generate"
+        assert text == target.read_text(), f"differs from {target}; if that is meant: make generate"
 
     return compare
 

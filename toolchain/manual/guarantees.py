@@ -1,4 +1,4 @@
-"""Writes docs/guarantees.md from the code that sets the objectives of drills: python -m toolchain.manual.guarantees"""
+"""Writes docs/guarantees.md from the code that sets the objectives of drills: make generate"""
 
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Writes docs/python.md from the signatures and docstrings of the public names: python -m toolchain.manual.python"""
+"""Writes docs/python.md from the signatures and docstrings of the public names: make generate"""
 
 import ast
 import inspect

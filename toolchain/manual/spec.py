@@ -1,4 +1,4 @@
-"""Writes docs/guide/spec.md from the models of a spec: python -m toolchain.manual.spec
+"""Writes docs/guide/spec.md from the models of a spec: make generate
 
 In the template, `{{ memory restart }}` stands for the reference of these top-level fields. A description that ends with
 `; default: …` says what holds where the model has no default, or where it depends on other fields.

@@ -2,7 +2,7 @@
 
 `redis_node_*` are what `roles.py` asks for every second, `redis_backup_*` come from the stack's backup agent, those of
 AGENT_METRICS from `agent.py`, and all others from redis_exporter, or from `info_metrics.py` while that is locked out. To add an
-alert, write it here, explain it in runbook.md and docs/guide/monitoring.md, and raise it in a release test, which
+alert, write it here, explain it in docs/guide/monitoring.md, run `make generate`, and raise it in a release test, which
 tests/unit/monitoring/test_proofs.py looks for.
 """
 

@@ -1,6 +1,6 @@
 """What each alert means and what to do about it, for notifications and for the monitoring container's web server.
 
-The manual is not installed with the package, so runbook.md repeats those sections of docs/guide/monitoring.md.
+The manual is not installed with the package, so `make generate` copies those sections of docs/guide/monitoring.md to runbook.md.
 """
 
 import html

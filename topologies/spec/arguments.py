@@ -1,4 +1,4 @@
-"""The fields of a spec as typed arguments. Written by `python -m topologies.spec.schema`; do not edit."""
+"""The fields of a spec as typed arguments. Written by `make generate`; do not edit."""
 
 # fmt: off
 # ruff: noqa: E501

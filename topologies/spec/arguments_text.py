@@ -17,7 +17,7 @@ ONLY_IN: Mapping[str, tuple[str, ...]] = {
 """Top-level fields that apply to some topologies only."""
 OF_THE_COMPONENT = ("topology", "passwords")
 """Fields that the components declare themselves: one is their class, and the other takes Pulumi's outputs, too."""
-HEADER = '''"""The fields of a spec as typed arguments. Written by `python -m topologies.spec.schema`; do not edit."""
+HEADER = '''"""The fields of a spec as typed arguments. Written by `make generate`; do not edit."""
 
 # fmt: off
 # ruff: noqa: E501

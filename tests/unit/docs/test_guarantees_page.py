@@ -4,4 +4,4 @@ from toolchain.manual.guarantees import PAGE, page
 
 
 def test_the_page_is_current() -> None:
-    assert PAGE.read_text() == page(), "write it again: python -m toolchain.manual.guarantees"
+    assert PAGE.read_text() == page(), "write it again: make generate"

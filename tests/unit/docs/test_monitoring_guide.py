@@ -3,6 +3,7 @@
 import re
 
 from tests.live.harness import ROOT
+from toolchain.manual.runbook import page
 from topologies.monitoring import runbook
 from topologies.monitoring.alerts import ALERTS, GUIDE
 
@@ -13,7 +14,7 @@ def test_every_alert_has_its_section() -> None:
 
 
 def test_the_runbook_of_the_package_is_that_of_the_guide() -> None:
-    assert runbook.SOURCE.read_text() in (ROOT / GUIDE).read_text(), f"copy the sections of {GUIDE} to {runbook.SOURCE}"
+    assert runbook.SOURCE.read_text() == page(), "write it again: make generate"
 
 
 def test_each_runbook_url_leads_to_a_heading_of_the_page() -> None:

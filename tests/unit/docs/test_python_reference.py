@@ -13,7 +13,7 @@ INTERNAL_IMPORT = re.compile(r"(?:from|import) topologies\.(?!testing\s|recipes\
 
 def test_the_page_is_current_and_has_every_public_name():
     text = PAGE.read_text()
-    assert text == page(), "write it again: python -m toolchain.manual.python"
+    assert text == page(), "write it again: make generate"
     assert [name for name in PUBLIC if not re.search(rf"(### |`){name}\b", text)] == []
 
 

@@ -23,7 +23,7 @@ SENTINEL, CLUSTER = (Spec.model_validate({"topology": topology}) for topology in
 
 
 def test_the_page_is_current():
-    assert PAGE.read_text() == page(), "write it again: python -m toolchain.manual.spec"
+    assert PAGE.read_text() == page(), "write it again: make generate"
 
 
 def test_every_field_has_a_row():

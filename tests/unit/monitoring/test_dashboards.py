@@ -17,7 +17,7 @@ def panels_of(name: str) -> list[dict[str, Any]]:
 def test_the_files_are_current(name: str) -> None:
     declared = DASHBOARDS[name].rows
     titles = [title for row, panels in declared.items() for title in (row, *(panel.title for panel in panels))]
-    assert [panel["title"] for panel in panels_of(name)] == titles, "run python -m toolchain.dashboards"
+    assert [panel["title"] for panel in panels_of(name)] == titles, "run make generate"
     queries = [query for panels in declared.values() for panel in panels for query in panel.queries]
     assert [target["expr"] for panel in panels_of(name) for target in panel.get("targets", ())] == queries
 

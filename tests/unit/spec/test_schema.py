@@ -20,11 +20,11 @@ def refused(data: Any) -> bool:
 
 
 def test_the_committed_schema_is_that_of_the_models() -> None:
-    assert SCHEMA_FILE.read_text() == schema_text(), "write it anew: python -m topologies.spec.schema"
+    assert SCHEMA_FILE.read_text() == schema_text(), "write it anew: make generate"
 
 
 def test_the_committed_arguments_of_components_are_the_fields_of_the_models() -> None:
-    assert ARGUMENTS_FILE.read_text() == arguments_text(json_schema()), "write them anew: python -m topologies.spec.schema"
+    assert ARGUMENTS_FILE.read_text() == arguments_text(json_schema()), "write them anew: make generate"
 
 
 def test_the_schema_itself_is_valid() -> None:
