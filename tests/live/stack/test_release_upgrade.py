@@ -120,6 +120,18 @@ def command_of(release: Path, shell: Program, *options: str) -> Callable[..., st
     return lambda *words: shell.run(f"{release}/.venv/bin/python", "-P", "-m", "topologies.commands", *words, *options)
 
 
+def wait_until_archived(command):
+    """Wait until the backup agent has archived a second after now, and return it. An agent that restarts misses some."""
+    now = int(time.time())
+
+    def last_second():
+        ranges = json.loads(command("archive", "ranges", "--json"))["all"]
+        return max((last for _, last in ranges), default=0)
+
+    wait_until(f"a second after {now} in the archive", lambda: "" if last_second() > now else "none", ARCHIVE_SECONDS)
+    return last_second()
+
+
 def assert_upgrade_keeps_everything(
     access: Access, old: Callable[..., str], new: Callable[..., str], switch: Callable[[], None]
 ) -> None:
@@ -128,17 +140,12 @@ def assert_upgrade_keeps_everything(
     wait_until_durable(access)
     backup = json.loads(old("backup", "create", "--json"))["id"]
     in_archive = fill(access, "in-archive", 200)
-    second = int(time.time()) + 1
-
-    def not_archived() -> str:
-        ranges = json.loads(old("archive", "ranges", "--json"))["all"]
-        return "" if any(first <= second <= last for first, last in ranges) else str(ranges)
-
-    wait_until(f"second {second} in the archive", not_archived, ARCHIVE_SECONDS)
+    second = wait_until_archived(old)
     latest, before = fill(access, "latest", 200), objects(access.inventory.stack)
 
     switch()
     new("up")
+    wait_until_archived(new)
     after = objects(access.inventory.stack)
     assert {name: after.get(name) for name in before} == before
     assert [len(lost(access, keys)) for keys in (in_backup, in_archive, latest)] == [0, 0, 0]
