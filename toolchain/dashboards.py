@@ -165,7 +165,7 @@ def built(name: str, declared: Dashboard) -> dict[str, Any]:
     """A dashboard as Grafana imports it."""
     from grafana_foundation_sdk.builders import dashboard  # noqa: PLC0415 - only who changes dashboards has it
     from grafana_foundation_sdk.cog.encoder import JSONEncoder  # noqa: PLC0415
-    from grafana_foundation_sdk.models.dashboard import DashboardCursorSync, DataSourceRef  # noqa: PLC0415
+    from grafana_foundation_sdk.models.dashboard import DashboardCursorSync, DataSourceRef, VariableRefresh  # noqa: PLC0415
 
     source = DataSourceRef(type_val="prometheus", uid="$datasource")
     made = (
@@ -175,7 +175,7 @@ def built(name: str, declared: Dashboard) -> dict[str, Any]:
     )  # fmt: skip
     if declared.has_stack:
         stacks = dashboard.QueryVariable("stack").label("Stack").datasource(source).query("label_values(redis_node_up, stack)")
-        made.with_variable(stacks.refresh(2))
+        made.with_variable(stacks.refresh(VariableRefresh.ON_TIME_RANGE_CHANGED))
     if declared.phases:
         made.annotation(dashboard.AnnotationQuery().name("Drills").datasource(source).enable(True).icon_color("orange"))
     for title, panels in declared.rows.items():

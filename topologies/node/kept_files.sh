@@ -5,7 +5,7 @@
 . "$scripts/history.sh"
 . "$scripts/log_holes.sh"
 PINNED=$DATA/pinned
-KEPT=$DATA/kept # read by topologies/health/stored_copies.py
+KEPT=$DATA/kept # read by topologies/docker/volumes/kept_files.py
 RUNNING=$DATA/running # exists from a start until a clean stop
 CRASHED=$DATA/crashed # the same file after a run without a clean stop, until monitoring can learn of it
 MOST_KEPT=3
