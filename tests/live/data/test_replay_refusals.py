@@ -70,7 +70,7 @@ def test_a_primary_that_refuses_writes_is_not_closed(access, tmp_path, monkeypat
 
 @pytest.mark.usefixtures("untouched")
 def test_data_that_would_fill_the_disk_is_refused(access):
-    with pytest.raises(CheckFailed, match=r"the disk of node-1 has [\d,]+ MB free"):
+    with pytest.raises(CheckFailed, match=r"the disk of node-1 has [\d.]+ [MGT]iB free"):
         target_readiness.require_disk(access, {"node-1": 1e18})
 
 
