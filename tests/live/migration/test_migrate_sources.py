@@ -16,6 +16,7 @@ from tests.waiting import wait_until
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
 from topologies.errors import CheckFailed, NotOurs, ToolkitError
+from topologies.migration.module_obstacles import TargetModules
 from topologies.migration.obstacles import foresee_detours, require_no_obstacle
 from topologies.migration.relay import TO_STACK, remove_relays, start_relays
 from topologies.migration.source import Source, SourceAddress, find_source
@@ -171,9 +172,9 @@ def test_field_expiry_and_vector_sets_are_found_before_anything_is_copied() -> N
 def test_the_plan_finds_out_whether_a_replica_is_accepted_without_becoming_one(image: str) -> None:
     with plain_source(image=image) as origin, origin.client() as client:
         source = find_source(SourceAddress.parse(origin.url), Login())
-        assert [*foresee_detours(source, read_facts(source))] == []
+        assert [*foresee_detours(source, read_facts(source), TargetModules())] == []
         client.execute_command("ACL", "SETUSER", "default", "-psync")
-        assert "accepts no replica" in next(foresee_detours(source, read_facts(source)))
+        assert "accepts no replica" in next(foresee_detours(source, read_facts(source), TargetModules()))
         assert client.info("stats")["sync_full"] == 0
 
 
