@@ -205,6 +205,7 @@ yield_to_sentinels() {
 keep_nameless_files() {
     local peer nodes=''
     for peer in $SHARD_PEERS $PEERS; do
+        knows_all_slots "$peer" || continue
         nodes=$(ask admin "$peer" "$PORT" CLUSTER NODES | cut -d ' ' -f 2,3,9- | grep -E '^[^ ]+ [^ ]+ [0-9]') && break
     done
     [ "$(how_many "$nodes")" -gt 1 ] && ! printf '%s\n' "$nodes" | grep -qE "^$ADDRESS:|noaddr" || return 0

@@ -76,14 +76,16 @@ majority_of() {
     done
 }
 
-# In a cluster: true when a peer no longer counts this node as the owner of slots. A peer that has joined while this node
-# was down knows it only from gossip, without its slots. So only peers count that know an owner for every slot.
+# A peer that has joined while this node was down knows it only from gossip, without its slots. Its view proves no failover.
+knows_all_slots() { [ "$(ask admin "$1" "$PORT" CLUSTER INFO | field cluster_slots_assigned)" = 16384 ]; }
+
+# In a cluster: true when a peer no longer counts this node as the owner of slots.
 slots_taken_over() {
     local id peer line
     id=$(grep -s myself "$DATA/nodes.conf" | cut -d ' ' -f 1)
     [ -n "$id" ] || return
     for peer in $PEERS; do
-        [ "$(ask admin "$peer" "$PORT" CLUSTER INFO | field cluster_slots_assigned)" = 16384 ] || continue
+        knows_all_slots "$peer" || continue
         line=$(ask admin "$peer" "$PORT" CLUSTER NODES | grep "^$id ") || continue
         [ -z "$(printf '%s\n' "$line" | cut -d ' ' -f 9-)" ] && return 0
     done

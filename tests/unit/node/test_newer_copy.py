@@ -243,3 +243,14 @@ def test_only_a_peer_that_knows_all_slots_can_tell_that_this_node_has_none(node,
     node.write(f"{THIRD}.CLUSTER.NODES", f"{FORMER} {ME}:6379@16379 master - 0 0 0 disconnected\n")
     node.write(f"{THIRD}.CLUSTER.INFO", f"cluster_slots_assigned:{assigned}\r\n")
     assert node.starts("TOPOLOGY=cluster") == starts
+
+
+@pytest.mark.parametrize(("assigned", "is_set_aside"), [(10923, False), (16384, True)])
+def test_files_without_an_identity_are_set_aside_only_if_others_serve_all_slots(node, assigned, is_set_aside) -> None:
+    owners = ((SECOND, "0-5460"), (THIRD, f"5461-{assigned - 1}"))
+    node.write(
+        f"{THIRD}.CLUSTER.NODES", "".join(f"id {ip}:6379@16379 master - 0 0 1 connected {slots}\n" for ip, slots in owners)
+    )
+    node.write(f"{THIRD}.CLUSTER.INFO", f"cluster_slots_assigned:{assigned}\r\n")
+    node.run("is_pin_current() { :; }; keep_pinned_files() { :; }; keep_nameless_files")
+    assert (node.folder / "data/appendonlydir").exists() != is_set_aside
