@@ -5,6 +5,7 @@ import os
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -174,15 +175,25 @@ def test_sentinels_with_a_hidden_epoch_vote_and_deaf_ones_are_not_delayed(create
     assert "took over" in said and "leaving" not in said
     stack.await_healthy()
 
-    for name in stack.sentinels:
-        stack.ask(name, "ACL", "SETUSER", "admin", "-publish")
     second, began = stack.writer(), time.monotonic()
-    assert "ignored the announcement" in crash(stack, second)
+    with deaf_sentinels(stack):
+        assert "ignored the announcement" in crash(stack, second)
     assert time.monotonic() - began < 2 * stack.inventory.sentinel.failover_timeout_ms / 1000  # for which a voter would abstain
     stack.await_healthy()
-    hand_over(stack, third := stack.writer())
+    with deaf_sentinels(stack):
+        hand_over(stack, third := stack.writer())
     stack.await_healthy()
     assert stack.writer() != third
+
+
+@contextmanager
+def deaf_sentinels(stack):
+    """They take no announcement meanwhile. Afterwards they need PUBLISH again, to clear the stale votes of Valkey."""
+    for name in stack.sentinels:
+        stack.ask(name, "ACL", "SETUSER", "admin", "-publish")
+    yield
+    for name in stack.sentinels:
+        stack.ask(name, "ACL", "SETUSER", "admin", "+publish")
 
 
 @in_rotation_on_redis
