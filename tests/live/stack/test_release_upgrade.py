@@ -71,7 +71,8 @@ def objects(stack: str) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("version", "topology"), cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster"))
+    ("version", "topology"),
+    cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel")),
 )
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
