@@ -12,6 +12,8 @@ from topologies.security.password_generations import password_hash
 from topologies.spec.acl_syntax import Categories, Rights, allowed_commands, read_rules
 from topologies.spec.user_names import DEFAULT_USER
 
+MAY_NOT_WRITE = "may not write"
+
 
 @dataclass(frozen=True)
 class User:
@@ -95,7 +97,11 @@ def _differences(declared: User, live: User, categories: Categories) -> Iterator
 
 def _other_rights(declared: Rights, live: Rights, categories: Categories) -> Iterator[str]:
     wanted, found = allowed_commands(declared.commands, categories), allowed_commands(live.commands, categories)
-    for text, commands in (("may also run", found - wanted), ("may not run", wanted - found)):
+    lost = wanted - found
+    if (writes := categories.get("write")) and writes <= lost:
+        yield MAY_NOT_WRITE
+        lost -= writes
+    for text, commands in (("may also run", found - wanted), ("may not run", lost)):
         if commands:
             names = sorted(commands)
             yield f"{text} {', '.join(names[:5])}" + (f" and {len(names) - 5} more" if len(names) > 5 else "")

@@ -33,6 +33,7 @@ from topologies.health.observing.observation import NodeState, closed_reason
 from topologies.health.observing.obstacles import Obstacle
 from topologies.health.observing.slots import cluster_slots, require_all_slots
 from topologies.remedies import Advice, Remedy, as_message, by_hand
+from topologies.servers.acl_users import MAY_NOT_WRITE
 from topologies.servers.capacity import more_memory
 from topologies.servers.closed_for_restore import is_for_migration
 from topologies.servers.node_connections import FREE_PORT
@@ -75,6 +76,7 @@ OF_SERVERS = frozenset(
 )
 """Kinds of problems that follow from a node which does not work. Without such a cause, `up` ends them."""
 END_THE_LEAK = "restart the application that holds the connections"
+END_THE_MIGRATION = "end the migration on the other stack: go back, or confirm it and take this stack down"
 REPLICATION_USER = "user replication"
 
 
@@ -282,8 +284,21 @@ def _replication_login(facts: Facts, _problems: Sequence[Problem]) -> Found:
         yield PlainProblem(ProblemKind.SERVER_DRIFT, (drift.node,), str(drift)), drift.advice(facts.stack)
 
 
+def _read_only_nodes(facts: Facts) -> tuple[str, ...]:
+    return tuple(drift.node for drift in facts.server_drift if drift.what == "user admin" and MAY_NOT_WRITE in drift.live)
+
+
+def _write_ban(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    """`migrate cut-over` bans writes on its source. Lifting that ban while the target serves would cause a split brain."""
+    if nodes := _read_only_nodes(facts):
+        text = f"users may not write to {', '.join(nodes)}, as after a migration from this stack to another one"
+        lift = Remedy.UP(facts.stack, when="only if no other stack has taken over")
+        yield PlainProblem(ProblemKind.SERVER_DRIFT, nodes, text), [by_hand(END_THE_MIGRATION), lift]
+
+
 def _drift(facts: Facts, _problems: Sequence[Problem]) -> Found:
-    of_servers = [drift for drift in facts.server_drift if drift.what != REPLICATION_USER]
+    explained = _read_only_nodes(facts)
+    of_servers = [drift for drift in facts.server_drift if drift.what != REPLICATION_USER and drift.node not in explained]
     for kind, found in ((ProblemKind.SERVER_DRIFT, of_servers), (ProblemKind.CONTAINER_DRIFT, facts.container_drift)):
         yield from ((PlainProblem(kind, (drift.node,), str(drift)), drift.advice(facts.stack)) for drift in found)
 
@@ -329,6 +344,7 @@ PRECEDENCE = (
     Rule(_closed, OF_SERVERS | {ProblemKind.UNOWNED_SLOTS}),
     Rule(_only_older_copies, OF_SERVERS, stops_up=True),
     Rule(_rival_primaries, OF_SERVERS, stops_up=True),
+    Rule(_write_ban, frozenset({ProblemKind.WRITES_REFUSED})),
     # These explain why a node is silent or loading again and again, which a bare `up` would not end.
     Rule(crash_causes.oom_kills, OF_SERVERS),
     Rule(crash_causes.crash_loops),

@@ -111,7 +111,7 @@ def test_rules_are_compared_by_what_they_allow_selectors_included() -> None:
     ("line", "problem"),
     [
         ("user app on #{hash} ~* &* +@all", "may also run client|kill, client|list, keys"),
-        ("user app on #{hash} ~* &* +get", "may not run ping, set"),
+        ("user app on #{hash} ~* &* +get", "may not write; may not run ping"),
         ("user app on #abcd ~* &* +@all -@dangerous", "has 1 passwords that are not declared and lacks 1"),
         ("user app on nopass #{hash} ~* &* +@all -@dangerous", "needs no password"),
         ("user app off #{hash} ~* &* +@all -@dangerous", "cannot log in"),
