@@ -290,7 +290,7 @@ def cut_over_command(
 def back_command(
     stack: ToOption,
     discard: Annotated[
-        bool, typer.Option("--accept-loss", "--replace", help="Give up what others wrote to the source since the cut-over.")
+        bool, typer.Option("--accept-loss", "--replace", help="Give up what only the source holds, and let a cache evict keys.")
     ] = False,
     as_json: JsonOption = False,
 ) -> None:

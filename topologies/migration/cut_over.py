@@ -16,6 +16,7 @@ from topologies.migration.release import open_source, present_source, writable_s
 from topologies.migration.return_risk import find_return_risk, require_same_data
 from topologies.migration.source import Source, no_return_to
 from topologies.migration.source_flows import Flows, Status, Watch, now_ms, remove_checkpoints
+from topologies.migration.source_memory import raised_limits, require_room
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, stack_as_source, stack_as_target
 from topologies.operations.converge.closed_nodes import (
@@ -178,9 +179,10 @@ def go_back(access: Access, discard: bool, say: Report, report: Watch) -> Switch
                 present = stack_as_source(access)
                 require_same_time(source, present)
                 require_no_obstacle(present, source.engine, source.version, source)
+                limits = require_room(present, record, may_evict=discard)
                 open_stack(access, record)
-                record = _refuse_again(stack, record, old)
-                result = _copy_back(access, record, old, discard, say, report)
+                with raised_limits(stack, _refuse_again(stack, record, old), limits, say) as record:
+                    result = _copy_back(access, record, old, discard, say, report)
             open_source(stack, record, old)
             close_nodes(access, Containers(access.inventory), access.inventory.data_nodes, source.name)
             forget_everything(stack)

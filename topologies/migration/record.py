@@ -26,13 +26,15 @@ class Record:
     """`state` says where the data is that counts: at the source until the cut-over, and again after a return.
 
     `users` are the lines of ACL LIST of each server of the source, as they were before it refused writes; none while it accepts
-    them. `is_mirrored`: the source accepts no replica (mirror.py).
+    them. `is_mirrored`: the source accepts no replica (mirror.py). `memory_limits` are the source's own values of the
+    limits that a return has raised (source_memory.py).
     """
 
     source: Source
     state: State = "copying"
     users: Mapping[str, Sequence[str]] = field(default_factory=dict)
     is_mirrored: bool = False
+    memory_limits: Mapping[str, int] = field(default_factory=dict)
 
     def with_state(self, state: State) -> "Record":
         return replace(self, state=state)
@@ -55,7 +57,7 @@ def read_record(stack: str) -> Record | None:
     if not data:
         return None
     source = _with_present_login(Source.of_data(data["source"]))
-    return Record(source, data["state"], data["users"], data["is_mirrored"])
+    return Record(source, data["state"], data["users"], data["is_mirrored"], data.get("memory_limits", {}))
 
 
 def _with_present_login(source: Source) -> Source:
@@ -88,4 +90,5 @@ def _to_data(record: Record) -> dict[str, Any]:
         "state": record.state,
         "users": record.users,
         "is_mirrored": record.is_mirrored,
+        "memory_limits": record.memory_limits,
     }

@@ -10,6 +10,7 @@ from topologies.migration.record import Record, read_record, write_record
 from topologies.migration.relay import FROM_STACK, TO_STACK, forget_everything, relay_containers
 from topologies.migration.source import Source, find_again
 from topologies.migration.source_flows import remove_checkpoints
+from topologies.migration.source_memory import restore_limits
 from topologies.migration.source_server import Login
 from topologies.migration.source_writes import SourceWrites, source_writes
 from topologies.migration.target import Target, source_as_target, stack_as_source
@@ -44,10 +45,11 @@ def recorded_source(stack: str) -> Source:
 
 
 def open_source(stack: str, record: Record, writes: SourceWrites) -> None:
-    """Remove the notes of a return from the source, and let its users write again. Does no harm twice."""
+    """Undo what a return has left in the source, and let its users write again. Does no harm twice."""
     if returns := len(relay_containers(stack, FROM_STACK)):
         with writable_source(record, writes) as target:
             remove_checkpoints(target, returns)
+    restore_limits(record)
     writes.allow(record.users)
 
 

@@ -13,6 +13,7 @@ from typing import Any
 import hiredis
 
 from topologies.data.copy.target_shards import PRIMARY_CHANGED, REPLY_BYTES, TargetConnection, TargetMoved, TargetShards
+from topologies.errors import CheckFailed, ToolkitError
 from topologies.migration.stream_commands import Key
 from topologies.migration.target import Target
 from topologies.servers.connect import new_connection
@@ -61,7 +62,7 @@ class ShardWriter(TargetConnection):
     """A connection to a primary of the target. Changes are collected, and written by `commit`."""
 
     def __init__(self, target: Target, name: str, checkpoint_name: str) -> None:
-        self._tls = target.tls.get(name)
+        self._tls, self._is_stack = target.tls.get(name), target.is_stack
         super().__init__(target.access, target.access.inventory.node(name), target.user)
         self._checkpoint_name, self._stale_name = checkpoint_keys(checkpoint_name)
         self._replies: Any = hiredis.Reader(replyError=Refused)
@@ -165,6 +166,11 @@ class ShardWriter(TargetConnection):
                 stale += map(_key_of, reply[0])
                 self._require_primary_with_room(error.decode(errors="replace") for error in reply[1])
         return stale
+
+    def refusal(self, problem: Refused) -> ToolkitError:
+        if "maxmemory" in str(problem) and not self._is_stack:
+            return CheckFailed(f"{self.node.name} is full: raise its limit with CONFIG SET maxmemory, and run the command again")
+        return super().refusal(problem)
 
     def _require_primary_with_room(self, errors: Iterable[str]) -> None:
         """Raise the errors that copying a key again would meet too."""

@@ -183,7 +183,7 @@ class Inventory(_Frozen):
     @property
     def is_cache(self) -> bool:
         """Whether its servers may evict any key."""
-        return self.parameters.get("data", {}).get("maxmemory-policy", "").startswith("allkeys-")
+        return evicts_any_key(self.parameters.get("data", {}).get("maxmemory-policy", ""))
 
     @property
     def may_evict(self) -> bool:
@@ -298,6 +298,10 @@ class Inventory(_Frozen):
             return next((node for node in self.nodes if port in dict(node.published)), None)
         found = [node for node in self.nodes if node.address == address]
         return next((node for node in found if node.port == port), found[0] if found else None)
+
+
+def evicts_any_key(policy: str) -> bool:
+    return policy.startswith("allkeys-")
 
 
 def database_limit(topology: Topology, parameters: Mapping[str, Mapping[str, str]]) -> int:

@@ -1,9 +1,7 @@
 """A stack on one machine moves to three; there it is watched, has backups by schedule, and gives its data to another one."""
 
 import json
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
-from typing import Any
+from collections.abc import Iterator
 
 import pytest
 
@@ -11,10 +9,10 @@ from tests.conftest import FIGURE
 from tests.live.backup.test_archive_agent import flush, moment_of, servers_second, wait_archived
 from tests.live.backup.test_backup import listed
 from tests.live.docker_hosts import SPEC, Machines, stack_on, three_hosts
-from tests.live.harness import Stack, build_image, fresh_name
+from tests.live.harness import Stack, build_image
 from tests.live.ledger import fill, lost, plain_client
 from tests.live.lifecycle import Record
-from tests.live.migrating import migrate
+from tests.live.migrating import beside, migrate
 from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes
 from tests.live.moving_load import MovingLoad
 from tests.waiting import wait_until
@@ -45,21 +43,6 @@ def stack(machines: Machines, request: pytest.FixtureRequest, tmp_path_factory: 
         made.script("hosts", "join").ok()
         made.script("up").ok()
         yield made
-
-
-@contextmanager
-def beside(stack: Stack, topic: str, spec: Mapping[str, Any]) -> Iterator[Stack]:
-    """Another stack in the same Pulumi backend and environment, which is not up yet; removed at the end."""
-    name = fresh_name(topic)
-    made = Stack(name, stack.folder, stack.folder / f"{name}.yaml", extra_env=dict(stack.extra_env))
-    made.write_spec(spec)
-    made.note()
-    try:
-        made.prepare()
-        yield made
-    finally:
-        made.remove()
-        made.note_file.unlink(missing_ok=True)
 
 
 def await_backup(stack: Stack) -> None:

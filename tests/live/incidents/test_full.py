@@ -1,5 +1,9 @@
 """Memory that is full, fragmented or to be lowered."""
 
+import re
+import subprocess
+import sys
+
 import pytest
 import redis
 from redis.backoff import NoBackoff
@@ -7,12 +11,13 @@ from redis.retry import Retry
 
 from tests.live.following import follow
 from tests.live.harness import build_image
-from tests.live.migrating import PASSWORD, migrate
+from tests.live.migrating import PASSWORD, beside, migrate
 from tests.live.plain_source import plain_source
 from tests.smoke.checks import HANG_SECONDS
 from tests.waiting import wait_until
 from topologies.remedies import Remedy
 from topologies.servers.application_client import application_client
+from topologies.util.byte_sizes import MIB
 
 FILL = """
 local value = string.rep('x', ARGV[3])
@@ -157,3 +162,68 @@ def test_a_cache_takes_a_larger_source_with_consent(make):
     assert client_of(stack).set("after", 1)
     assert 5000 < client_of(stack).dbsize() < 20_000
     stack.script("status").ok()
+
+
+def limited_source(policy):
+    return plain_source("--repl-diskless-sync-delay", "0", "--maxmemory", "16mb", "--maxmemory-policy", policy, password=PASSWORD)
+
+
+def outgrow(stack, source) -> None:
+    source.client().eval(FILL, 0, 0, 10_000, 1000)
+    migrate(stack, "run", "--from", source.url).ok()
+    migrate(stack, "cut-over").ok()
+    client_of(stack).eval(FILL, 0, 10_000, 8000, 1000)
+
+
+@pytest.mark.full
+def test_a_killed_return_into_a_full_cache_leaves_it_its_own_limit(make):
+    stack = make({"topology": "standalone", "memory": CACHE})
+    with limited_source("allkeys-lru") as source:
+        outgrow(stack, source)
+        migrate(stack, "back").failed().says("add --accept-loss")
+        assert source.client().dbsize() == 10_000
+        command = [sys.executable, "-m", "topologies.commands", "migrate", "back", "--stack", stack.name, "--accept-loss"]
+        with subprocess.Popen(command, env=stack.env) as process:
+            wait_until("a raised limit", lambda: "not yet" if source.client().info()["maxmemory"] == 16 * MIB else "", 60, 0.05)
+            process.kill()
+        migrate(stack, "back").failed().says("add --accept-loss")
+        migrate(stack, "back", "--accept-loss").ok()
+        assert source.client().info()["maxmemory"] == 16 * MIB
+        assert source.client().set("after", 1)
+        assert source.client().exists(*(f"key:{number}" for number in range(10_000, 18_000))) > 2000
+
+
+@pytest.mark.full
+def test_a_return_names_the_memory_that_a_source_without_eviction_needs(make):
+    stack = make({"topology": "standalone"})
+    with limited_source("noeviction") as source:
+        outgrow(stack, source)
+        refusal = migrate(stack, "back", "--accept-loss").failed()
+        assert source.client().dbsize() == 10_000
+        source.client().execute_command(*re.search(r"`(CONFIG SET .*?)`", refusal.text)[1].split())
+        migrate(stack, "back").ok()
+        assert source.client().dbsize() == 18_000
+
+
+@pytest.fixture
+def equal_caches(make):
+    spec = {"topology": "standalone", "memory": CACHE | {"maxmemory": "16mb"}}
+    with beside(old := make(spec), "new", spec) as new:
+        new.script("up").ok()
+        yield old, new
+
+
+@pytest.mark.full
+def test_a_full_cache_moves_and_returns_and_status_explains_the_write_ban(equal_caches):
+    old, new = equal_caches
+    for first in range(0, 20_000, 100):
+        client_of(old).eval(FILL, 0, first, 100, 1000)
+    migrate(new, "run", "--from", f"stack:{old.name}", "--accept-loss").ok()
+    migrate(new, "cut-over", "--accept-loss").ok()
+    status = old.script("status").failed().says("as after a migration from this stack")
+    assert status.text.count(" up --stack") == status.text.count("only if no other stack has taken over") == 1
+    for first in range(20_000, 30_000, 100):
+        client_of(new).eval(FILL, 0, first, 100, 1000)
+    migrate(new, "back", "--accept-loss").ok()
+    assert client_of(old).set("after", 1)
+    old.script("status").ok()

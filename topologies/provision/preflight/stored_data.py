@@ -21,6 +21,7 @@ from topologies.provision.preflight.parameter_trial import FOLDER, START_SERVER,
 from topologies.remedies import Message, advised
 from topologies.servers.capacity import TOLERANCE, consent_to_evict, evictable_limit
 from topologies.stack.consent import has_consent
+from topologies.stack.inventory import evicts_any_key
 from topologies.util.byte_sizes import MIB, format_bytes
 
 STALL_POLLS = 6000
@@ -122,7 +123,7 @@ def _memory_problem(
     effect = "refuse every write" if policy == "noeviction" else f"evict keys at once ({policy})"
     size = f"{'more than ' if loaded == node.memory_limit_bytes else ''}{format_bytes(loaded)}"
     problem = f"{declared}, but the stored data of {node.name} takes {size}: it would {effect}; {remedy}"
-    if not policy.startswith("allkeys-") or loaded > evictable_limit(plan.spec.memory):
+    if not evicts_any_key(policy) or loaded > evictable_limit(plan.spec.memory):
         return problem
     if has_consent(plan.stack) or plan.spec.change.accept_loss:
         return None
