@@ -179,7 +179,7 @@ def go_back(access: Access, discard: bool, say: Report, report: Watch) -> Switch
                 present = stack_as_source(access)
                 require_same_time(source, present)
                 require_no_obstacle(present, source.engine, source.version, source)
-                limits = require_room(present, record, may_evict=discard)
+                limits = require_room(present, present_source(source, source.login), record, may_evict=discard)
                 open_stack(access, record)
                 with raised_limits(stack, _refuse_again(stack, record, old), limits, say) as record:
                     result = _copy_back(access, record, old, discard, say, report)

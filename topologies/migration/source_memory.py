@@ -28,11 +28,11 @@ def raised(limit: int) -> int:
     return 2 * limit + 1
 
 
-def require_room(stack: Source, record: Record, may_evict: bool) -> dict[str, int]:
+def require_room(stack: Source, source: Source, record: Record, may_evict: bool) -> dict[str, int]:
     """Raise CheckFailed unless the stack's data fits into the source. Returns the limits to raise, by server."""
-    share = sum(map(data_memory_bytes, _primaries_info(stack).values())) / len(record.source.primaries)
+    share = sum(map(data_memory_bytes, _primaries_info(stack).values())) / len(source.primaries)
     limits = {}
-    for name, fields in _primaries_info(record.source).items():
+    for name, fields in _primaries_info(source).items():
         limit, policy = _own_limit(name, fields, record), fields.get("maxmemory_policy", "noeviction")
         backlog = int(fields.get("repl_backlog_size", 0)) if fields.get("repl_backlog_active") == "1" else 0
         with_consent = int(limit * MOST_WITH_CONSENT) if evicts_any_key(policy) else limit
@@ -56,7 +56,7 @@ def raised_limits(stack: str, record: Record, limits: Mapping[str, int], say: Re
     if limits:
         write_record(stack, record)
     try:
-        for server in (server for server in record.source.primaries if str(server) in limits):
+        for server in (server for server in record.source.servers if str(server) in limits):
             with SourceConnection(server, record.source.login) as connection:
                 try:
                     connection.ask("CONFIG", "SET", "maxmemory", raised(limits[str(server)]))
@@ -70,7 +70,7 @@ def raised_limits(stack: str, record: Record, limits: Mapping[str, int], say: Re
 
 def restore_limits(record: Record) -> None:
     """Lower the limits that a return has raised, unless somebody has changed them since. Idempotent."""
-    for server in record.source.primaries:
+    for server in record.source.servers:
         if limit := record.memory_limits.get(str(server)):
             with SourceConnection(server, record.source.login) as connection:
                 if connection.info("memory").get("maxmemory") == str(raised(limit)):

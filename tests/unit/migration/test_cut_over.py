@@ -165,6 +165,7 @@ def returning(monkeypatch: pytest.MonkeyPatch) -> Return:
     monkeypatch.setattr(cut_over, "read_record", made.record)
     monkeypatch.setattr(cut_over, "observe_stack", made.look)
     monkeypatch.setattr(cut_over, "require_room", lambda *_, **__: {})
+    monkeypatch.setattr(cut_over, "present_source", lambda source, _: source)
     monkeypatch.setattr(return_risk, "stack_as_source", MagicMock())
     monkeypatch.setattr(return_risk, "source_writes", lambda _: nullcontext(made.server))
     monkeypatch.setattr(cut_over, "prepared_mark", MagicMock())
