@@ -98,10 +98,12 @@ def assert_whole(outages: Outages) -> None:
 
 
 def follow_advice(outages: Outages, kind: str) -> str:
-    problems = json.loads(outages.stack.script("status", "--json").failed(10).output)["problems"]
-    (remedy,) = {problem["remedy"] for problem in problems if problem["kind"] == kind}
-    run(shlex.split(remedy), outages.stack.env).ok()
-    return remedy
+    status = json.loads(outages.stack.script("status", "--json").failed(10).output)
+    (remedy,) = {problem["remedy"] for problem in status["problems"] if problem["kind"] == kind}
+    command = status["advice"][0]["command"]
+    assert command in remedy
+    run(shlex.split(command), outages.stack.env).ok()
+    return command
 
 
 @pytest.mark.parametrize("policy", ["aof", "rdb", "none"])
@@ -168,7 +170,7 @@ def test_a_blank_cluster_node_does_not_empty_a_replica_that_starts_later(create)
     outages.await_node("node-2-1", lambda node: node.replication.replicas)
     with pytest.raises(CheckFailed, match="node-2-2"):
         converge(outages.access)
-    assert follow_advice(outages, "leaderless").endswith("--accept-loss")
+    assert follow_advice(outages, "leaderless").endswith("--accept-loss --to node-2-2")
     assert_whole(outages)
 
 

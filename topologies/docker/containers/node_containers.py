@@ -29,6 +29,7 @@ END = "-- end --"
 TRIES = 3
 WAITS_FOR_A_PERSON = "; or create /data/start-anyway to give that data up"
 """End of the log of a node that refuses to start because it would destroy data (topologies/node/newer_copy.sh)."""
+LOGGED_REMEDIES = (Remedy.UP, Remedy.STATUS, Remedy.TAKEOVER, Remedy.REPAIR_WITH_LOSS)
 _FATAL = "FATAL CONFIG FILE ERROR"
 
 
@@ -188,7 +189,7 @@ class Containers:
     def _missing(self, node: NodeEntry) -> Message:
         return advised(f"there is no container {node.container}", Remedy.UP(self.inventory.stack))
 
-    def gave_up(self, nodes: Iterable[NodeEntry]) -> str | Message | None:
+    def gave_up(self, nodes: Iterable[NodeEntry]) -> Message | None:
         """Return why one of these unreachable nodes cannot start, or None if they all still may.
 
         A node cannot start if its container is gone, has exited, is in a restart loop, or waits for an operator's decision.
@@ -201,7 +202,7 @@ class Containers:
             failed = count - self._restarts.setdefault(node.name, count) >= FAILED_STARTS
             failed |= count >= FAILED_STARTS and state["Status"] == "restarting" and ran_seconds(state) < SHORT_RUN_SECONDS
             if failed or state["Status"] == "exited" or self.waits_for_a_person(node):
-                return f"{node.name} does not start: {self.last_words(node)}"
+                return advised(f"{node.name} does not start: ", self.last_words(node))
         return None
 
     def waits_for_a_person(self, node: NodeEntry) -> bool:
@@ -209,12 +210,14 @@ class Containers:
         found = self.inspect(node)
         return found is not None and found["State"]["Status"] == "running" and WAITS_FOR_A_PERSON in self._log(node, 1)
 
-    def last_words(self, node: NodeEntry) -> str:
-        """The state of the container and the end of its log, for an error message."""
+    def last_words(self, node: NodeEntry) -> Message:
+        """The state of the container and the end of its log, with the advice that the node's scripts give there."""
         found = self.inspect(node)
         if found is None:
-            return f"there is no container {node.container}"
-        return f"{node.container} is {found['State']['Status']}; its log ends with: {relevant_lines(self._log(node, 60))}"
+            return self._missing(node)
+        text = f"{node.container} is {found['State']['Status']}; its log ends with: {relevant_lines(self._log(node, 60))}"
+        possible = (remedy(self.inventory.stack) for remedy in LOGGED_REMEDIES)
+        return Message.showing(text, (advice for advice in possible if f"`{advice.command()}`" in text))
 
     def _log(self, node: NodeEntry, lines: int) -> str:
         """The end of a node's log, or why it cannot be read."""

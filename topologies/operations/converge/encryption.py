@@ -146,7 +146,7 @@ def _restart_sentinels(inventory: Inventory, report: Report, is_other_trust: boo
         wait = Wait(f"{node.name} to answer", RESTART_SECONDS)
         while not is_redis_at(endpoint(node), PROBE_SECONDS, inventory.ca):
             if not wait.pause():
-                raise CheckFailed(f"{node.name} does not answer after its restart: {containers.last_words(node)}")
+                raise CheckFailed(f"{node.name} does not answer after its restart: ", containers.last_words(node))
     return [node.name for node in outdated]
 
 

@@ -96,11 +96,13 @@ def await_turn(
         report(f"{name} is replaced now" + ("" if inventory.replicas or inventory.node(name).is_sentinel else _alone(name)))
         return
     silent = [node for node in inventory.nodes if node.name != name and not observation.of(node.name).reachable]
-    why = "".join(f"\n{observation.of(node.name).problem}; {containers.last_words(node)}" for node in silent)
+    why = [advised(f"\n{observation.of(node.name).problem}; ", containers.last_words(node)) for node in silent]
     raise CheckFailed(
         f"{name} was not replaced, and neither were the nodes after it, because ",
         problem,
-        f"; they run as before.{why}\nFix that, or set back what you changed",
+        "; they run as before.",
+        *why,
+        "\nFix that, or set back what you changed",
         Remedy.STATUS(inventory.stack, when="to see what helps"),
         Remedy.UP(inventory.stack, when="to continue from here"),
     )

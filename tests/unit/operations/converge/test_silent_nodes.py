@@ -186,7 +186,7 @@ def test_a_node_that_waits_for_a_person_ends_the_wait(topology: str) -> None:
             return log
 
     reason = Waiting().gave_up([inventory.data_nodes[0]]) or ""
-    assert "still holds data: promote it" in reason
+    assert "still holds data: promote it" in str(reason)
 
 
 def test_nobody_waits_for_a_node_whose_container_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
