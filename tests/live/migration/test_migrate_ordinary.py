@@ -51,7 +51,8 @@ def admin(standing):
 
 
 def test_renewed_keys_in_several_databases_move_there_and_back(stack, admin):
-    with plain_source(*QUICK, password=PASSWORD) as source:
+    engine = stack.access().inventory.declared.engine  # vector sets cannot return to an older version
+    with plain_source(*QUICK, image=f"{engine.name}-{engine.version}", password=PASSWORD) as source:
         connect = partial(source.client, protocol=2)
         writes, client = RandomWrites(connect, 2, DATABASES), connect()
         locks = [f"lock:{number}" for number in range(100)]

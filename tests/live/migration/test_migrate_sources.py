@@ -33,6 +33,7 @@ SENTINEL = """
 redis-server --protected-mode no --save '' &
 redis-server --protected-mode no --save '' --port 6380 --replicaof $(hostname -i) 6379 &
 until redis-cli set a 1 && redis-cli set b 2; do sleep 0.1; done
+until redis-cli info replication | grep -q connected_slaves:1; do sleep 0.1; done
 echo "sentinel monitor main $(hostname -i) 6379 1" > /tmp/sentinel.conf
 redis-server /tmp/sentinel.conf --sentinel --protected-mode no --port 26379
 """
