@@ -12,12 +12,14 @@ import pytest
 from topologies.docker.containers.container_code import pack
 from topologies.drills.load.launcher import CLIENTS, LIMITS, POSTGRES, WATCHER, WORKLOADS
 from topologies.errors import ToolkitError
+from topologies.monitoring.shared_container import AGENT
 
 BACKUP_JOBS = (
     "topologies.backup.agent.main",
     "topologies.backup.job.main",
     "topologies.backup.point_in_time.file_server",
 )
+AGENTS = ("topologies.spreader.agent", "topologies.monitoring.disk_reporter", AGENT)
 
 
 def imported_packages(archive: bytes) -> set[str]:
@@ -26,7 +28,7 @@ def imported_packages(archive: bytes) -> set[str]:
     return {package for text in texts for package in re.findall(r"^(?:from|import) (\w+)", text, re.MULTILINE)}
 
 
-@pytest.mark.parametrize("entry", [CLIENTS, WATCHER, WORKLOADS, *BACKUP_JOBS])
+@pytest.mark.parametrize("entry", [CLIENTS, WATCHER, WORKLOADS, *BACKUP_JOBS, *AGENTS])
 def test_the_module_can_be_imported_from_the_archive_alone(entry: str, tmp_path: Path) -> None:
     archive = tmp_path / "code.zip"
     archive.write_bytes(pack(entry))
