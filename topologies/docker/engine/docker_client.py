@@ -18,6 +18,7 @@ import requests
 from docker.errors import APIError, DockerException, NotFound, TLSParameterError
 from docker.utils import kwargs_from_env
 from docker.utils.socket import frames_iter
+from urllib3 import HTTPSConnectionPool
 
 from topologies.docker.engine import podman
 from topologies.docker.engine.docker_context import DockerEndpoint, chosen_endpoint
@@ -91,6 +92,18 @@ class _SshFailure(requests.ConnectionError):
     """The relay has answered in place of the engine."""
 
 
+class _TlsPool(HTTPSConnectionPool):
+    """Gives each connection its own TLS context.
+
+    urllib3 loads the client's key into the context whenever it connects. OpenSSL can crash if two threads do that to one context.
+    """
+
+    def _new_conn(self) -> Any:
+        connection = super()._new_conn()
+        connection.ssl_context = client_context(ca_file=self.ca_certs)
+        return connection
+
+
 class _Connection(docker.APIClient):
     """An API client that raises Unreachable when the engine stops answering, and translates Podman's responses.
 
@@ -110,9 +123,7 @@ class _Connection(docker.APIClient):
     def get_adapter(self, url: str) -> Any:
         adapter: Any = super().get_adapter(url)
         if url.startswith("https://") and isinstance(self.verify, str):
-            settings = adapter.poolmanager.connection_pool_kw
-            if "ssl_context" not in settings:
-                settings["ssl_context"] = client_context(ca_file=self.verify)
+            adapter.poolmanager.pool_classes_by_scheme = {"https": _TlsPool}
         return adapter
 
     def send(self, request: requests.PreparedRequest, **options: Any) -> requests.Response:
