@@ -33,7 +33,7 @@ class Program:
 
     def run(self, *command: str) -> str:
         done = self.attempt(*command)
-        assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout[-3000:]}\n{done.stderr[-3000:]}"
+        assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}\n{done.stderr[-3000:]}"
         return done.stdout
 
     def init(self) -> None:
