@@ -5,6 +5,7 @@
 # OTHERS has "ADDRESS@HOST:TLS_PORT" for some nodes on other hosts, and "@HOST:TLS_PORT" where this node would be recreated.
 FORGOTTEN=$DATA/forgotten
 LAST_VERDICT=$DATA/verdict # on the data files (history.sh); read by topologies/data/forgotten_files.py
+CHECKS_AFTER_OUTAGE=5
 
 # One step of the watcher. It changes only that word, because others add their own marks to the title.
 review_hosts() {
@@ -70,10 +71,40 @@ stop_if_forgotten() {
 }
 
 # A sentinel has no samples. Its start and its health check keep this job running, which looks more often than a host can be forgotten.
+# A quorum that has come back proves nothing, because a forgotten sentinel reaches the peers on the host of its replacement.
 watch_quorum() {
+    local checks_left=0
     while alive; do
         command . "$config/node.env"
-        if has_quorum; then sleep 15; else stop_if_forgotten; fi
+        has_quorum || checks_left=$CHECKS_AFTER_OUTAGE
+        if [ "$checks_left" -gt 0 ]; then
+            checks_left=$((checks_left - 1))
+            stop_if_forgotten
+        else
+            sleep 15
+        fi
+        drop_predecessor
+    done
+}
+
+# A sentinel that has heard its predecessor on a forgotten host lists its own address as a peer, and counts its own vote twice.
+# A hello that moves this peer to an invalid port removes it. SENTINEL RESET would also forget the replicas and the real peers.
+drop_predecessor() {
+    local id
+    for id in $(me SENTINEL SENTINELS "$SERVICE" | peer_ids_at "$ADDRESS"); do
+        say "this sentinel lists its own address as a peer: removing that entry"
+        me PUBLISH __sentinel__:hello "$ADDRESS,-1,$id,0,$SERVICE,127.0.0.1,1,0" >/dev/null
+        me SENTINEL FLUSHCONFIG >/dev/null
+    done
+}
+
+peer_ids_at() {
+    local name value ip=''
+    while read -r name && read -r value; do
+        case $name in
+            ip) ip=$value ;;
+            runid) [ "$ip" != "$1" ] || echo "$value" ;;
+        esac
     done
 }
 

@@ -8,6 +8,7 @@ import shlex
 import subprocess
 import sys
 import time
+from functools import partial
 
 import pytest
 import redis
@@ -21,6 +22,8 @@ from tests.live.new_user import give_to_user, new_user, wheel_of
 from tests.waiting import wait_until
 
 HANG_SECONDS, STOP_SECONDS = 120, 10
+SETTLE_SECONDS = 30
+"""Until the old nodes stop, they take traffic from their replacements. A sentinel reviews its peers every 15 s."""
 LOST, LINK, SPACE = "a", f"rt{ENVIRONMENT}-vh1", f"/run/netns/rt{ENVIRONMENT}-h1"
 KEY = "{b}"
 """In the first shard of a cluster, whose primary is on the first host."""
@@ -55,6 +58,16 @@ class Operator:
             for host, port in places
             if host == HOSTS[LOST]["address"]
         ]
+
+    def problems(self) -> str:
+        status = self.attempt("status")
+        return status.stdout + status.stderr if status.returncode else ""
+
+    def greet_as_predecessor(self, sentinel: str) -> None:
+        """Send the hello that the old sentinel only sometimes gets through to its replacement."""
+        send = partial(self.run, "cli", "--node", sentinel)
+        address, port = (send("SENTINEL", "CONFIG", "GET", name).split()[1] for name in ("announce-ip", "announce-port"))
+        assert send("PUBLISH", "__sentinel__:hello", f"{address},{port},{'a' * 40},0,main,127.0.0.1,1,0") == "1\n"
 
     def warning(self) -> str:
         return "".join(text for text in json.loads(self.run("status", "--json"))["warnings"] if f"host {LOST} is back" in text)
@@ -108,6 +121,9 @@ def test_its_nodes_stop_by_themselves_and_the_advice_brings_their_writes_back(ma
         written |= write_until_all_stop(logins)
         print(f"the old nodes have stopped after {time.monotonic() - returned:.1f} s, with {len(written)} keys")
         assert time.monotonic() - returned < STOP_SECONDS
+        if topology == "sentinel":
+            operator.greet_as_predecessor("sentinel-1")
+        wait_until("the stack to be healthy without a command", operator.problems, SETTLE_SECONDS, 1)
 
         print(advice := operator.warning())
         assert "may still write" not in advice

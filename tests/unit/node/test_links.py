@@ -117,6 +117,12 @@ def test_a_node_stops_only_if_the_others_no_longer_count_its_host(shell, tmp_pat
     assert (tmp_path / "forgotten").exists() == stops
 
 
+def test_a_forgotten_sentinel_stops_although_its_quorum_has_come_back(shell):
+    link_returns = f"sleep() {{ [ $1 = 1 ] || exit; echo OK > 127.0.0.1_SENTINEL; echo '{title('b,c')}' > b:1_CONFIG; }};"
+    files = {"node.env": "SERVICE=main", "127.0.0.1_SENTINEL": "NOQUORUM"}
+    assert shell(link_returns + "alive() { :; }; watch_quorum", files) == ["stopped"]
+
+
 def test_a_forgotten_node_starts_again_only_with_a_new_configuration(shell, tmp_path):
     start = "sleep() { echo waits && exit; }; stay_down_if_forgotten; echo starts"
     assert shell(start, {"node.env": "", "forgotten": "", "verdict": "covered"}) == ["waits"]

@@ -79,7 +79,7 @@ def forget(stack: Stack, host: str, accept_loss: bool = False, report: Report = 
     _require_enough_others(stack, spec, host)
     _require_lost(stack, spec, host, accept_loss)
     remove_host({name: one for name, one in spec.hosts.items() if name != host}, spec.hosts[host])
-    report(f"host {host} is no member of the swarm any more, so its containers cannot join if it comes back")
+    report(f"host {host} is no member of the swarm any more, so its nodes stop if it comes back")
     _set_drained(stack, host, True)
     return _without_host(stack, host)
 
