@@ -22,7 +22,7 @@ from topologies import remedies
 from topologies.commands._log import add_verbose_option, log_file, masked, set_verbose, start_log
 from topologies.commands._output import make_console as make_console  # noqa: PLC0414 - commands import it from here
 from topologies.commands._output import print_json as print_json  # noqa: PLC0414
-from topologies.commands._output import tolerate_any_locale
+from topologies.commands._output import replace_closed_streams, tolerate_any_locale
 from topologies.commands._signals import end_at_once_on_signals, interruptible
 from topologies.commands._vocabulary import hide_former_spellings
 from topologies.docker.engine.docker_context import use_docker_context
@@ -128,6 +128,7 @@ def advice_as_json(advice: Iterable[Advice]) -> list[dict[str, Any]]:
 
 def run(command: Callable[..., Any] | typer.Typer) -> NoReturn:
     """Run a script's function, or an app with several commands, and end the process with its exit code."""
+    replace_closed_streams()
     end_at_once_on_signals()
     tolerate_any_locale()
     start_log(state_folder() / "log" / "redis-topologies.log", sys.argv[1:])

@@ -57,6 +57,15 @@ def print_json(data: Any) -> None:
     sys.stdout.write(json.dumps(data, indent=2, ensure_ascii=not is_utf8) + "\n")
 
 
+def replace_closed_streams() -> None:
+    """Open /dev/null for each standard stream that the caller has closed, as with `<&-`."""
+    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
+        if getattr(sys, name) is None:
+            descriptor = os.open(os.devnull, os.O_RDWR)  # gets the lowest free number, which is that of the stream
+            os.set_inheritable(descriptor, True)
+            setattr(sys, name, os.fdopen(descriptor, mode, encoding="utf-8"))
+
+
 def tolerate_any_locale() -> None:
     """Make stdout and stderr write a substitute for a character that their encoding lacks, instead of raising."""
     codecs.register_error(_ASCII_FALLBACK, _substitute)

@@ -84,3 +84,19 @@ def test_the_name_of_a_backup_can_be_copied_from_a_terminal_of_80_columns(monkey
         monkeypatch.setattr(backup, name, lambda *_, result=result: result)
     backup.list_command(None)
     assert {row.id, "complete", "300,005"} <= set(capsys.readouterr().out.split())
+
+
+def test_closed_standard_streams_are_like_empty_ones(tmp_path):
+    program = """
+import subprocess, sys
+from topologies.commands._command import run
+
+def main():
+    assert not any(stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr))
+    subprocess.run(["sh", "-c", "cat && echo && echo >&2"], check=True)
+
+run(main)
+"""
+    command = ["sh", "-c", '"$@" <&- >&- 2>&-', "sh", sys.executable, "-c", program]
+    env = {**os.environ, "XDG_STATE_HOME": str(tmp_path)}
+    assert subprocess.run(command, cwd=PROJECT_FOLDER, env=env, check=False).returncode == 0
