@@ -25,6 +25,9 @@ from topologies.stack.inventory import Access, NodeEntry
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
 """The clients read the password from these variables, so it is not in their arguments."""
 CLIENTS = ("redis-cli", "valkey-cli")
+OUTPUT_OPTIONS = ("--raw", "--no-raw", "--csv", "--json", "--quoted-json", "-2", "-3", "-e")
+END_WITH_INPUT = "exec 3<&0; { read -r _ <&3; kill $$; } >/dev/null 2>&1 &"
+"""When `docker exec` is killed, Docker only closes the client's input. MONITOR or BLPOP would go on in the container."""
 
 
 def redirects_to_loopback(access: Access) -> bool:
@@ -50,11 +53,26 @@ def readable_ca(access: Access) -> str:
     return f"/dev/fd/{reading}"
 
 
+def uses_input(arguments: list[str], terminal: bool) -> bool:
+    """Whether the client may need standard input: at a terminal, without a command, or with an option such as `-x`."""
+    if terminal:
+        return True
+    words = iter(arguments)
+    for word in words:
+        if word == "-n":
+            next(words, None)  # the number of the database
+        elif word not in OUTPUT_OPTIONS:
+            return word.startswith("-")
+    return True
+
+
 def exec_command(access: Access, node: NodeEntry, user: str, arguments: list[str], terminal: bool) -> list[str]:
     """The docker command that runs the client in the node's container. Docker takes the password from our environment."""
     password = [argument for name in PASSWORD_VARIABLES for argument in ("--env", name)]
     no_history = ["--env", "REDISCLI_HISTFILE=/dev/null", "--env", "VALKEYCLI_HISTFILE=/dev/null"]
     find = f'exec "$(command -v {CLIENTS[0]} || command -v {CLIENTS[1]})" "$@"'
+    if not uses_input(arguments, terminal):
+        find = f"{END_WITH_INPUT} {find}"
     options = client_options(access, node, user, None, trusted_certificates(node.kind))
     mode = ["-it"] if terminal else ["-i"]
     docker = docker_command(access.inventory.engine_address(node.docker_host))
@@ -133,7 +151,16 @@ def main(
         )
     require_running(entry.container, access.inventory.engine_address(entry.docker_host))
     terminal = sys.stdin.isatty() and sys.stdout.isatty()
+    if not uses_input(command, terminal):
+        _replace_input()
     _replace_process(exec_command(access, entry, user, command, terminal), environment)
+
+
+def _replace_input() -> None:
+    """Read from an empty pipe that ends with this process. Docker would consume our input, which may be the caller's script."""
+    reading, writing = os.pipe()
+    os.dup2(reading, sys.stdin.fileno())
+    os.set_inheritable(writing, True)
 
 
 def _replace_process(command: list[str], environment: dict[str, str]) -> NoReturn:
