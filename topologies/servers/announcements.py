@@ -46,8 +46,13 @@ def announced_operation(access: Access) -> Iterator[None]:
     with Fleet(access, nodes) as subscribers:
 
         def renew() -> None:
-            while not ended.wait(RENEW_SECONDS) and threading.main_thread().is_alive():
-                announce(subscribers, OPERATION)
+            while not ended.wait(RENEW_SECONDS):
+                try:
+                    announce(subscribers, OPERATION)
+                except RuntimeError as error:
+                    if "shutdown" not in str(error):
+                        raise
+                    return  # Python is exiting: it stops thread pools before it ends the main thread
 
         if announce(subscribers, OPERATION):
             with Fleet(access, nodes) as fleet:
