@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from topologies.scripting import DeployedStack, DrillReport, open_stack
     from topologies.servers.cluster_client import MappedCluster
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 PROGRAM = "redis-topologies"
 """The name of the command."""
 __all__ = [
