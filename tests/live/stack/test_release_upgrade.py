@@ -31,6 +31,7 @@ RELEASES = {
     "0.5": "b3c58c87",
     "0.5+": "db58cc28",
     "0.6": "2e9a0205",
+    "0.7": "e95f4577",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
@@ -72,7 +73,7 @@ def objects(stack: str) -> dict[str, Any]:
 
 @pytest.mark.parametrize(
     ("version", "topology"),
-    cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel")),
+    cases(RELEASES, TOPOLOGIES, in_suite=("0.1-replication", "0.4-sentinel", "0.5+-cluster", "0.6-sentinel", "0.7-standalone")),
 )
 def test_no_node_is_replaced(
     topology: str, release: Path, tmp_path: Path, pytestconfig: pytest.Config, record_property: Any
