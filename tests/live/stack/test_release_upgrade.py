@@ -31,7 +31,7 @@ RELEASES = {
     "0.5": "b3c58c87",
     "0.5+": "db58cc28",
     "0.6": "2e9a0205",
-    "0.7": "e95f4577",
+    "0.7": "29196000",
 }
 """`0.5+` is 0.5.0 with the fixes that were published before 0.6.0."""
 WITH_ARCHIVES = [version for version in RELEASES if version != "0.1"]
@@ -101,6 +101,22 @@ def test_no_node_is_replaced(
         stack.up().ok()
         stack.wait_healthy(stack.access(), 60)
         assert lost(stack.access(), load.ledger) == []
+
+
+@pytest.mark.parametrize("version", cases(["0.7"], in_suite=["0.7"]))
+def test_a_cache_with_a_cpu_limit_keeps_its_nodes(release, tmp_path, pytestconfig):
+    spec = {"topology": "sentinel", "replicas": 1, "persistence": {"policy": "none"}, "limits": {"cpus": 1}}
+    with throw_away_stack("release-cpus", spec, tmp_path, pytestconfig) as stack:
+        stack.build_image()
+        up_with(release, stack)
+        written = fill(stack.access(), "before")
+        before = objects(stack.name)
+
+        stack.up().ok()
+        stack.up("--refresh").ok()
+
+        assert objects(stack.name) == before
+        assert lost(stack.access(), written) == []
 
 
 @pytest.mark.parametrize(("version", "topology"), [("0.3", "sentinel"), ("0.3", "cluster")])

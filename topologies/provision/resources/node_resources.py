@@ -55,14 +55,23 @@ def node_container(
     has_ulimits: bool = False,
     keeps_memory: bool = False,
 ) -> docker.Container:
+    ignored = [
+        # Nodes that are added must not replace the others.
+        "healthcheck.interval",
+        # The provider reads "1" back as "1.0" and "0.09" as "0.1", and would replace all nodes at once, without their gates.
+        # Another limit in the spec still replaces a node, because it changes OPTIONS_LABEL.
+        "cpus",
+    ]
+    if keeps_memory:
+        # A memory limit is lowered only after the server has shrunk.
+        ignored += ["memory", "memorySwap"]
     opts = pulumi.ResourceOptions(
         parent=parent,
         provider=host.provider,
         depends_on=list(depends_on),
         # The new container has the name and address of the old one, which hands over before it stops.
         delete_before_replace=True,
-        # Nodes that are added must not replace the others. A memory limit is lowered only after the server has shrunk.
-        ignore_changes=["healthcheck.interval", *(("memory", "memorySwap") if keeps_memory else ())],
+        ignore_changes=ignored,
         custom_timeouts=pulumi.CustomTimeouts(create="10m", delete="10m"),
     )
     outputs = {plan.image: host.image.image_id, node.volume: volume.name, plan.network: network.name}
