@@ -55,7 +55,7 @@ from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.modules.known import load_arguments
 from topologies.stack.inventory import DEFAULT_DATABASES, TemporaryEngine
 from topologies.stack.runs import is_dead
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 T = TypeVar("T")
 
@@ -283,7 +283,7 @@ def _await_loaded(
     tunnel_port: int | None,
 ) -> ScratchServer:
     """Wait until the server has loaded its content and answers."""
-    wait = Wait(f"scratch server {container.name}", START_SECONDS, POLL_SECONDS)
+    deadline = Deadline(f"scratch server {container.name}", START_SECONDS, POLL_SECONDS)
     problem = "it has not answered yet"
     server: ScratchServer | None = None
     while True:
@@ -300,15 +300,15 @@ def _await_loaded(
                     info: Any = client.info("persistence")
                 if not info["loading"]:
                     return server if tunnel_port else by_shortest_way(server, container, PORT)
-                wait.restart()
+                deadline.restart()
                 problem = f"loading, {info.get('loading_loaded_perc', '?')} % done"
                 report(problem)
             except redis.RedisError as error:
                 problem = str(error)
                 if problem.startswith("BUSY"):  # with a script that deletes the keys of slots
-                    wait.restart()
-        if not wait.pause(problem):
-            raise Unreachable(wait.timeout_message)
+                    deadline.restart()
+        if not deadline.pause(problem):
+            raise Unreachable(deadline.timeout_message)
 
 
 def by_shortest_way(server: ScratchServer, container: Container, port: int) -> ScratchServer:

@@ -15,7 +15,7 @@ from topologies.monitoring.alerts import ALERTS, Alert, filled
 from topologies.monitoring.shared_container import ask
 from topologies.stack.inventory import Inventory
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 CHECK = "alerts"
 LATE_SECONDS = 60
@@ -90,8 +90,8 @@ class ExpectedAlerts:
         if not self._holds or not self._is_watched():
             return
         report(f"  holding the fault until {', '.join(self._holds)} fires")
-        wait = Wait("the alerts", max(self._holds.values()) + LATE_SECONDS, POLL_SECONDS)
-        while not all(map(self._is_firing, self._holds)) and wait.pause():
+        deadline = Deadline("the alerts", max(self._holds.values()) + LATE_SECONDS, POLL_SECONDS)
+        while not all(map(self._is_firing, self._holds)) and deadline.pause():
             if not is_writable():
                 self._is_cut_short = True
                 yield f"{', '.join(self._holds)} was not awaited, because the fault kept clients from writing."
@@ -102,12 +102,12 @@ class ExpectedAlerts:
         alerts = [alert for alert in self._alerts if alert.is_event or not self._is_cut_short]
         if not alerts:
             return None
-        wait = Wait("the alerts", LATE_SECONDS, POLL_SECONDS)
+        deadline = Deadline("the alerts", LATE_SECONDS, POLL_SECONDS)
         while self._is_watched():
             wrong = [text for alert in alerts if (text := self._what_is_wrong(alert, fault, heal))]
             if not wrong:
                 return Check(CHECK, Verdict.TRUE, f"{', '.join(alert.name for alert in alerts)} fired in time")
-            if not wait.pause(wrong):
+            if not deadline.pause(wrong):
                 return Check(CHECK, Verdict.FALSE, "; ".join(wrong))
         return Check(CHECK, Verdict.UNKNOWN, f"no alert could be seen, because Prometheus has no metrics of stack {self._stack}")
 

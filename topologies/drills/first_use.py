@@ -16,7 +16,7 @@ from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.spec.user_names import DEFAULT_USER, SERVICE_USERS
 from topologies.stack.inventory import Access
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 FIRST_USE_SECONDS = 30.0
 KEY_COUNTERS = ("keyspace_hits", "keyspace_misses", "rdb_changes_since_last_save")
@@ -84,12 +84,12 @@ class FirstUse:
     def _watch(self, what: str, seconds: float) -> Iterator[set[str]]:
         """Poll the servers, and yield the signs of use since the poll before."""
         with Fleet(self._access, self._access.inventory.data_nodes) as fleet:
-            wait = Wait(what, seconds)
+            deadline = Deadline(what, seconds)
             while True:
                 usage = {node: found for node, found in fleet.each(_ask).items() if not isinstance(found, ToolkitError)}
                 yield signs_of_use(self._usage, usage)
                 self._usage |= usage
-                if not wait.pause():
+                if not deadline.pause():
                     return
 
 

@@ -23,7 +23,7 @@ from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 RECOVERY_SECONDS = 60.0
 """How long to wait for writes after a heal."""
@@ -119,8 +119,8 @@ class RepetitionRun:
 
     def _send_enough(self, requests: int) -> None:
         """Let the load run until it has sent so many requests: on a slow machine, too, their number proves something."""
-        wait = Wait(f"{requests:,} requests", ENOUGH_SECONDS, POLL_SECONDS)
-        while (sent := self.load.operations()) < requests and wait.pause():
+        deadline = Deadline(f"{requests:,} requests", ENOUGH_SECONDS, POLL_SECONDS)
+        while (sent := self.load.operations()) < requests and deadline.pause():
             self.load.check()
         if sent < requests:
             self.notes.append(f"Run {self.number}: only {sent:,} requests were sent, not {requests:,}")
@@ -232,8 +232,8 @@ class RepetitionRun:
 
     def _hold(self, seconds: float) -> None:
         """Let the load run for a while, and notice if it cannot."""
-        wait = Wait("the load", seconds, POLL_SECONDS)
-        while wait.pause():
+        deadline = Deadline("the load", seconds, POLL_SECONDS)
+        while deadline.pause():
             self.load.check()
 
     @contextlib.contextmanager
@@ -259,7 +259,7 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Report, s
 
     It has to be healthy `settle_seconds` later, too: a failover may begin just after the fault that caused it has ended.
     """
-    wait = Wait("a healthy stack", seconds, POLL_SECONDS)
+    deadline = Deadline("a healthy stack", seconds, POLL_SECONDS)
     work = DataWork(report_progress)
     while True:
         used_before = time.process_time()
@@ -267,7 +267,7 @@ def wait_until_steady(access: Access, seconds: float, report_progress: Report, s
         if problem is None and settle_seconds:
             time.sleep(settle_seconds)  # without a look meanwhile, which would take processor time from the clients
             problem = steady_state.find_problem(access)
-        if problem is None or not steady_state.is_worth_waiting(access, wait, work, problem):
+        if problem is None or not steady_state.is_worth_waiting(access, deadline, work, problem):
             break
         time.sleep(max(0.0, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used_before) - POLL_SECONDS))
     if problem and seconds:

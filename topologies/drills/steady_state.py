@@ -21,7 +21,7 @@ from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import format_slots
 from topologies.stack.inventory import Access, Inventory, NodeEntry
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 REFUSALS = (redis.ResponseError, redis.BusyLoadingError)
 
@@ -41,12 +41,12 @@ def find_problem(access: Access) -> str | None:
     return found.line if found.causes else None
 
 
-def is_worth_waiting(access: Access, wait: Wait, work: DataWork, problem: str) -> bool:
-    """Pause as `wait` does. When its time is over, it begins anew if nodes still advance with their data."""
-    if wait.pause(problem):
+def is_worth_waiting(access: Access, deadline: Deadline, work: DataWork, problem: str) -> bool:
+    """Pause until the next poll. A deadline that has passed begins anew if nodes still advance with their data."""
+    if deadline.pause(problem):
         return True
-    wait.restart()
-    return bool(wait.left) and work.advances(observe_stack(access))
+    deadline.restart()
+    return bool(deadline.left) and work.advances(observe_stack(access))
 
 
 def require_steady(access: Access) -> Observation:

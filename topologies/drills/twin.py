@@ -32,7 +32,7 @@ from topologies.throwaway.isolation import copied_spec
 from topologies.throwaway.removal import remove_abandoned
 from topologies.throwaway.stack import ThrowawayStack, throwaway_stack
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 PURPOSE = "twin"
 READY_SECONDS = 30.0
@@ -95,10 +95,10 @@ def create_disks(client: Any, stack: str, volumes: list[str], megabytes: int) ->
 
 
 def _wait_for_devices(holder: Any) -> list[str]:
-    wait = Wait("the test disks", READY_SECONDS)
+    deadline = Deadline("the test disks", READY_SECONDS)
     while not (output := holder.logs(stdout=True, stderr=False).decode()).endswith("\n"):
         holder.reload()
-        if holder.status == "exited" or not wait.pause():
+        if holder.status == "exited" or not deadline.pause():
             reason = holder.logs(stdout=False, stderr=True).decode(errors="replace").strip().splitlines()
             raise Undetermined(f"not run: no test disks can be created: {reason[-1] if reason else 'no answer'}")
     devices: list[str] = json.loads(output)

@@ -6,7 +6,7 @@ paused primary as soon as it sees that a replica with all of its writes was prom
 
 from topologies.servers.node_connections import Link
 from topologies.servers.replies import text
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 RELEASE_SECONDS = 1.0
 POLL_SECONDS = 0.002
@@ -18,6 +18,6 @@ def release_endpoints(old: Link, new: Link) -> None:
     `new` must have been promoted. An endpoint that hangs does not hold up the switchover.
     """
     new.ask("CLIENT", "KILL", "USER", "monitor")  # the endpoints reconnect and look at once
-    wait = Wait(f"the endpoints to leave {old.node.name}", RELEASE_SECONDS, POLL_SECONDS)
-    while f" name=endpoint:{old.node.name} " in text(old.ask("CLIENT", "LIST")) and wait.pause():
+    deadline = Deadline(f"the endpoints to leave {old.node.name}", RELEASE_SECONDS, POLL_SECONDS)
+    while f" name=endpoint:{old.node.name} " in text(old.ask("CLIENT", "LIST")) and deadline.pause():
         pass

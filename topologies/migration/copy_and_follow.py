@@ -40,7 +40,7 @@ from topologies.stack.inventory import Access
 from topologies.stack.lock import MIGRATION
 from topologies.stack.stack import locks_of
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 MOST_BEGINNINGS = 3
 
@@ -236,7 +236,7 @@ def require_limits(access: Access, say: Report, coming_bytes: int = 0) -> None:
 
 def _present_targets(access: Access, say: Report) -> TargetShards:
     """The primaries of the stack; waits while a failover lasts."""
-    wait, said = Wait("the primaries of the stack", FAILOVER_SECONDS, POLL_SECONDS), False
+    deadline, said = Deadline("the primaries of the stack", FAILOVER_SECONDS, POLL_SECONDS), False
     while True:
         try:
             return find_targets(access)
@@ -244,7 +244,7 @@ def _present_targets(access: Access, say: Report) -> TargetShards:
             if not said:
                 say(f"retrying: {error!s}")
             said = True
-            if not wait.pause(error):
+            if not deadline.pause(error):
                 raise
 
 

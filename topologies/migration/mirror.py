@@ -32,7 +32,7 @@ from topologies.servers.server_connection import BinaryConnection, Refused
 from topologies.spec.modules import search, time_series
 from topologies.spec.modules.known import NOTIFYING
 from topologies.stack.inventory import TemporaryEngine
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 NOT_REPORTED = ("flushall", "flushdb", "swapdb", "vadd")
 """Commands after which everything is read again."""
@@ -87,11 +87,11 @@ class KeyFollower:
     def settle(self, seconds: float) -> None:
         """Wait until everything that has changed before this call was read."""
         self._marks += 1
-        wanted, wait = self._marks, Wait(f"the last changes of {self._name}", seconds, WAIT_SECONDS / 10)
+        wanted, deadline = self._marks, Deadline(f"the last changes of {self._name}", seconds, WAIT_SECONDS / 10)
         while self._seen < wanted:
             self._raise_problem()
-            if not wait.pause():
-                raise Unreachable(wait.timeout_message)
+            if not deadline.pause():
+                raise Unreachable(deadline.timeout_message)
 
     def close(self) -> None:
         self._stop.set()

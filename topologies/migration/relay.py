@@ -39,7 +39,7 @@ from topologies.servers.replies import info_fields
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.modules.known import loaded_modules
 from topologies.stack.inventory import TemporaryEngine
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 TO_STACK, FROM_STACK, MIRROR = "migration", "return of a migration", "mirror of a migration"
 """Purposes of relays: the migration, its reversal, and the mirror of a source that refuses replication."""
@@ -108,12 +108,12 @@ class Relay:
 
     def has_route(self) -> bool:
         """Whether the relay reaches the source, and this machine the relay. Raises like `await_copy` if the relay exits."""
-        wait = Wait(f"{self._container.name} to reach the source", ROUTE_SECONDS)
+        deadline = Deadline(f"{self._container.name} to reach the source", ROUTE_SECONDS)
         while True:
             is_connected = any(CONNECTED in line for line in self._log("all"))  # modules log many lines after it
             if self._info() and is_connected:
                 return True
-            if (not is_connected and self._line(NOT_CONNECTED)) or not wait.pause():
+            if (not is_connected and self._line(NOT_CONNECTED)) or not deadline.pause():
                 return False
 
     def remove(self) -> str:

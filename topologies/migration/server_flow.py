@@ -42,7 +42,7 @@ from topologies.servers.server_connection import Refused
 from topologies.spec.engine_versions import version_key
 from topologies.spec.modules import search, time_series
 from topologies.stack.inventory import database_limit
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 AS_COMMANDS = (Path(__file__).parent / "pack_as_commands.lua").read_bytes()
 FIRST_WITH_FUNCTIONS = (7, 0)
@@ -260,11 +260,11 @@ class Flow:
 
     def reach(self, offset: int, seconds: float = SILENCE_SECONDS) -> None:
         """Pass on every change up to an offset of the source, and leave no key stale."""
-        wait = Wait(f"the changes of the source up to {offset:,}", seconds)
+        deadline = Deadline(f"the changes of the source up to {offset:,}", seconds)
         while self._stream.offset < offset or self._router.stale or not self._confirm():
             self.follow(wait=False)
-            if not wait.left:
-                raise Unreachable(wait.timeout_message)
+            if not deadline.left:
+                raise Unreachable(deadline.timeout_message)
 
     def _confirm(self) -> bool:
         """Wait for all answers of the target; returns False when keys are stale then."""

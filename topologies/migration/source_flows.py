@@ -29,7 +29,7 @@ from topologies.migration.target import Target
 from topologies.servers.replies import data_memory_bytes
 from topologies.spec.modules import search
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 T = TypeVar("T")
 
@@ -306,7 +306,7 @@ class Flows:
 
     def _persistently(self, flow: Flow, do: Callable[[Flow], T], stop: threading.Event) -> T:
         """Run a function on a flow. If a server fails, reconnect and resume from the target's checkpoint."""
-        patience, seen, said = Wait("the servers of the migration", PATIENCE_SECONDS, RETRY_SECONDS), (0, 0), ""
+        patience, seen, said = Deadline("the servers of the migration", PATIENCE_SECONDS, RETRY_SECONDS), (0, 0), ""
         is_open = True
         while True:
             try:

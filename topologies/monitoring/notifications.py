@@ -22,7 +22,7 @@ from topologies.monitoring.deliveries import TEST_LABEL, Delivery
 from topologies.monitoring.receivers import HEARTBEAT
 from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 TEST_ALERT = "RedisTestAlert"
 TEST_SECONDS = 30
@@ -125,11 +125,11 @@ class Notifications:
             return {}
         test = secrets.token_hex(4)
         self._alertmanager("alerts", "POST", [self._test_alert(test)])
-        wait = Wait("the receivers", TEST_SECONDS, POLL_SECONDS)
+        deadline = Deadline("the receivers", TEST_SECONDS, POLL_SECONDS)
         while True:
             after = self.state().deliveries
             outcomes = {name: outcome(test, before[name], after.get(name, before[name])) for name in before}
-            if None not in outcomes.values() or not wait.pause(outcomes):
+            if None not in outcomes.values() or not deadline.pause(outcomes):
                 return outcomes
 
     def _test_alert(self, test: str) -> dict[str, Any]:

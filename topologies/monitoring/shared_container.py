@@ -33,7 +33,7 @@ from topologies.plan.nodes import LABEL_PREFIX
 from topologies.remedies import Remedy
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import MONITORING_OCTET
-from topologies.util.waiting import Wait, retry
+from topologies.util.waiting import Deadline, retry
 
 AGENT = "topologies.monitoring.agent"
 CODE = "code.b64"
@@ -275,8 +275,8 @@ def _forget_removed_stacks(client: Any, container: Any) -> Registrations:
 
 def _await_registration(container: Any, stack: str, registration: str) -> None:
     """Wait until the programs use this registration; raises ToolkitError with the end of the log when they do not."""
-    wait = Wait("monitoring to start", START_SECONDS, POLL_SECONDS)
-    while wait.pause():
+    deadline = Deadline("monitoring to start", START_SECONDS, POLL_SECONDS)
+    while deadline.pause():
         container.reload()  # raises NotFound when another process has removed it
         with suppress(Unreachable):
             if read_state(container, stack).registration == hashlib.sha256(registration.encode()).hexdigest():

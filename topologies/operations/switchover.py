@@ -36,7 +36,7 @@ from topologies.servers.sentinel_hello import pass_on_primary
 from topologies.servers.server_connection import Refused, TimedOut
 from topologies.stack.inventory import Access, Inventory, NodeEntry, SentinelSettings, Topology
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 POLL_SECONDS = 0.004
 KEEP_UP_SECONDS = 1.0
@@ -210,12 +210,12 @@ def _with_successors(fleet: Fleet, inventory: Inventory, observation: Observatio
     replicas = [name for name in live_shards(observation, inventory)[switch.shard].replicas if observation.of(name).reachable]
     if switch.old is None or switch.takeover:
         return replace(switch, successors=tuple(map(inventory.node, replicas)))
-    old, wait = switch.old, Wait("the replicas to keep up", CATCH_UP_SECONDS, POLL_SECONDS)
+    old, deadline = switch.old, Deadline("the replicas to keep up", CATCH_UP_SECONDS, POLL_SECONDS)
     goal = parse_role(fleet.links[old.name].ask("ROLE")).offset
     asked = [switch.to.name] if switch.named else [name for name in replicas if not _unfit(observation.of(name), old)]
     behind = list(map(inventory.node, asked))
     while behind := [node for node in behind if (role := _role(fleet, node)) is None or role.offset < goal]:
-        if (len(behind) < len(asked) and wait.elapsed > KEEP_UP_SECONDS) or not wait.pause():
+        if (len(behind) < len(asked) and deadline.elapsed > KEEP_UP_SECONDS) or not deadline.pause():
             break
     if not (able := [node for node in map(inventory.node, asked) if node not in behind]):
         reason = f"{' and '.join(asked)} cannot keep up with {old.name}, so nothing was changed"
@@ -432,9 +432,9 @@ def _await_good_moment(fleet: Fleet, asked: Iterable[NodeEntry], service: str) -
     """
     for sentinel in asked:
         link = fleet.links[sentinel.name]
-        wait, period = Wait("a good moment for the sentinel", GOOD_MOMENT_SECONDS, POLL_SECONDS), 0
+        deadline, period = Deadline("a good moment for the sentinel", GOOD_MOMENT_SECONDS, POLL_SECONDS), 0
         try:
-            while wait.pause():
+            while deadline.pause():
                 wanted, now = info_moment(_info_ages(link.ask("SENTINEL", "REPLICAS", service)))
                 if wanted != period:
                     link.ask("SENTINEL", "DEBUG", "info-period", wanted)

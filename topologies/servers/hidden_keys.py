@@ -14,7 +14,7 @@ from topologies.servers.node_connections import Link
 from topologies.servers.replies import SLOT_COUNT, cluster_nodes, info_fields, slots_in
 from topologies.servers.server_connection import worked
 from topologies.servers.slot_keys import COUNTED_SLOTS
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 TRIM_SECONDS = 60.0
 LONGEST_DELAY = "search-_max-trim-delay-ms"
@@ -31,7 +31,7 @@ return hidden
 def await_trim(link: Link, meanwhile: Callable[[], None] = lambda: None) -> None:
     """Wait while a server deletes keys of slots that it has given away. Raises Undetermined when that makes no progress."""
     _await_delayed_trim(link, meanwhile)
-    wait, last = Wait(f"{link.node.name} to delete the keys that it has given away", TRIM_SECONDS), None
+    deadline, last = Deadline(f"{link.node.name} to delete the keys that it has given away", TRIM_SECONDS), None
     while True:
         answer: Any = link.ask("CLUSTER", "INFO")
         fields = info_fields(answer.decode() if isinstance(answer, bytes) else answer)
@@ -39,11 +39,11 @@ def await_trim(link: Link, meanwhile: Callable[[], None] = lambda: None) -> None
         if trim.get("cluster_slot_migration_active_trim_running", "0") == "0":
             return
         if trim != last:
-            wait.restart()
+            deadline.restart()
         last = trim
         meanwhile()
-        if not wait.pause("it deletes none, as during a pause of writes"):
-            raise Undetermined(wait.timeout_message)
+        if not deadline.pause("it deletes none, as during a pause of writes"):
+            raise Undetermined(deadline.timeout_message)
 
 
 def _await_delayed_trim(link: Link, meanwhile: Callable[[], None]) -> None:
@@ -51,8 +51,8 @@ def _await_delayed_trim(link: Link, meanwhile: Callable[[], None]) -> None:
     setting: Any = link.ask("CONFIG", "GET", LONGEST_DELAY)
     if not setting:
         return
-    wait = Wait("Search to allow the trim", int(setting[1]) / 1000 + DELAY_MARGIN_SECONDS)
-    while link.ask("EVAL", AWAITING_TRIM, 0) and wait.pause():
+    deadline = Deadline("Search to allow the trim", int(setting[1]) / 1000 + DELAY_MARGIN_SECONDS)
+    while link.ask("EVAL", AWAITING_TRIM, 0) and deadline.pause():
         meanwhile()
 
 

@@ -11,7 +11,7 @@ from functools import partial
 from topologies.errors import ToolkitError
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import items, sentinel_entry, text
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 NOTICE_SECONDS, POLL_SECONDS = 3.0, 0.02
 """The leader sees a promotion with its next INFO, which it sends once a second."""
@@ -24,12 +24,12 @@ def pass_on_primary(fleet: Fleet, sentinels: Collection[str], service: str, addr
 
     A failure is only logged, because the regular hello has the same effect later.
     """
-    wait = Wait("a sentinel to see the promotion", NOTICE_SECONDS, POLL_SECONDS)
+    deadline = Deadline("a sentinel to see the promotion", NOTICE_SECONDS, POLL_SECONDS)
     while True:
         answers = fleet.each(partial(_news, service, address), sentinels)
         if informed := {name: news for name, news in answers.items() if isinstance(news, tuple)}:
             break
-        if not wait.pause():
+        if not deadline.pause():
             log.warning("no sentinel names the new primary %s yet", address)
             return
     sender, port, epoch = max(informed.values(), key=lambda news: news[2])

@@ -31,7 +31,7 @@ from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.testing.failover import failover_problem, why_no_failover
 from topologies.testing.rejoin import reconnections, unanswered_ping
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 Key = str | bytes | None
 Targets = Sequence[NodeEntry]
@@ -227,11 +227,11 @@ class ActiveFaults:
 
     def _reconnect(self, started: set[str]) -> None:
         """Speed up the reconnection of restarted nodes. A node that is slow to answer reconnects by itself later."""
-        inventory, wait = self._access.inventory, Wait("the servers that were started", START_SECONDS, POLL_SECONDS)
+        inventory, deadline = self._access.inventory, Deadline("the servers that were started", START_SECONDS, POLL_SECONDS)
         with Fleet(self._access) as fleet:
             while True:
                 observation = observe_fleet(fleet, inventory)
-                if all(observation.of(name).reachable for name in started) or not wait.pause():
+                if all(observation.of(name).reachable for name in started) or not deadline.pause():
                     break
             for refusal in act(fleet, reconnections(observation, inventory, started), self._access.credentials):
                 log.warning("%s", refusal)

@@ -10,7 +10,7 @@ from topologies.paths import PROJECT_FOLDER
 from topologies.stack.pulumi_cli.backend import local_backend
 from topologies.stack.runs import is_dead
 from topologies.throwaway.names import name_prefix
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 STACK_FILES = PROJECT_FOLDER / ".stacks"
 END_SECONDS = 20.0
@@ -31,12 +31,12 @@ def remove_pulumi_leftovers(purpose: str, for_stack: str) -> list[str]:
 
 def _end_processes(folder: Path) -> None:
     """End the Pulumi processes of a dead run, which would go on creating what is removed next."""
-    wait = Wait(f"the end of Pulumi on {folder.name}", END_SECONDS)
+    deadline = Deadline(f"the end of Pulumi on {folder.name}", END_SECONDS)
     while found := processes_of(folder):
         for process in found:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process, signal.SIGKILL)
-        if not wait.pause(found):
+        if not deadline.pause(found):
             return
 
 

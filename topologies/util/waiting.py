@@ -18,8 +18,8 @@ POLL_SECONDS = 0.1
 log = logging.getLogger(__name__)
 
 
-class Wait:
-    """A deadline for `what`, for loops that fit neither `wait_until` nor `retry`. It starts when it is created."""
+class Deadline:
+    """The deadline of a wait for `what`, for loops that fit neither `wait_until` nor `retry`. It starts when it is created."""
 
     def __init__(self, what: str, seconds: float, poll_seconds: float = POLL_SECONDS) -> None:
         self._what, self._seconds, self._poll_seconds = what, seconds, poll_seconds
@@ -72,12 +72,12 @@ def wait_until(
 
     Raises `error` with "timed out after 30 s waiting for WHAT: LAST OBSERVATION; REMEDY".
     """
-    wait = Wait(what, seconds, poll_seconds)
+    deadline = Deadline(what, seconds, poll_seconds)
     while seen := missing():
-        if not wait.pause(seen):
+        if not deadline.pause(seen):
             ending = (remedy,) if isinstance(remedy, Advice) else ("; ", remedy) if remedy else ()
-            raise error(advised(Message.showing(wait.timeout_message, as_message(seen).advice), *ending))
-    return wait.elapsed
+            raise error(advised(Message.showing(deadline.timeout_message, as_message(seen).advice), *ending))
+    return deadline.elapsed
 
 
 def retry(
@@ -89,10 +89,10 @@ def retry(
     on: type[Exception] | tuple[type[Exception], ...],
 ) -> T:
     """Return the result of `attempt`, which is repeated while it raises `on`. After the deadline its last error is raised."""
-    wait = Wait(what, seconds, poll_seconds)
+    deadline = Deadline(what, seconds, poll_seconds)
     while True:
         try:
             return attempt()
         except on as error:
-            if not wait.pause(error):
+            if not deadline.pause(error):
                 raise

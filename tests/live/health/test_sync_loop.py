@@ -14,7 +14,7 @@ from topologies.checks.examination import examine_stack
 from topologies.health.diagnosing.diagnosis import diagnose
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import node_client
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 pytestmark = pytest.mark.live
 
@@ -47,9 +47,9 @@ def test_the_loop_is_named_and_the_named_setting_ends_it(tmp_path, pytestconfig)
         access = stack.access()
         ledger = fill(access, "kept", 1000)
         with node_client(access, access.inventory.node("node-1")) as primary, overflowing(primary):
-            wait = Wait("the loop to be named", 60, 1)
+            deadline = Deadline("the loop to be named", 60, 1)
             while "full-sync loop" not in (line := diagnose(examine_stack(access)).line):
-                assert wait.pause(line), stack.script("logs").text
+                assert deadline.pause(line), stack.script("logs").text
             named = "node-2 is in a full-sync loop with node-1", "raise replication.replica_buffer"
             stack.script("status").failed(10).says(*named)
             stack.script("up").failed().says(*named)

@@ -7,7 +7,7 @@ import pytest
 from tests.unit.clock import FakeClock
 from topologies.errors import Busy, CheckFailed, Undetermined
 from topologies.util import waiting
-from topologies.util.waiting import Wait, retry, wait_until
+from topologies.util.waiting import Deadline, retry, wait_until
 
 
 @pytest.fixture(autouse=True)
@@ -53,7 +53,7 @@ def test_retry_does_not_repeat_other_errors(clock):
 
 
 def test_progress_restarts_the_deadline():
-    wait = Wait("the copy", 2, poll_seconds=1)
-    assert [wait.pause(), wait.pause(), wait.pause()] == [True, True, False]
-    wait.restart()
-    assert wait.left == 2
+    deadline = Deadline("the copy", 2, poll_seconds=1)
+    assert [deadline.pause(), deadline.pause(), deadline.pause()] == [True, True, False]
+    deadline.restart()
+    assert deadline.left == 2

@@ -21,7 +21,7 @@ from topologies.servers.replies import Slots
 from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, retry
+from topologies.util.waiting import Deadline, retry
 
 USER = "backup"
 FAILOVER_SECONDS = 30.0
@@ -99,10 +99,10 @@ def _await_sources(access: Access, settings: BackupSettings) -> None:
 
 def _slots_stayed(fleet: Fleet, inventory: Inventory, before: tuple[Slots, ...]) -> bool:
     """Whether slots are still grouped into the same shards. Waits out a possible failover while a node is unreachable."""
-    wait = Wait("the end of a failover", FAILOVER_SECONDS, POLL_SECONDS)
+    deadline = Deadline("the end of a failover", FAILOVER_SECONDS, POLL_SECONDS)
     while slots_served(nodes := ask_nodes(fleet, inventory)) != before:
         silent = [name for name, answer in nodes.items() if isinstance(answer, ToolkitError)]
-        if not silent or not wait.pause(f"{', '.join(silent)} silent"):
+        if not silent or not deadline.pause(f"{', '.join(silent)} silent"):
             return False
     return True
 

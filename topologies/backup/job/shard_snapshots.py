@@ -26,7 +26,7 @@ from topologies.spec.fields.backup import BackupSettings
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 USER = "backup"
 WIDTH = 8
@@ -200,7 +200,7 @@ def _paused_writes(fleet: Fleet, sources: Sequence[SnapshotSource], milliseconds
     The servers end the pause themselves after `milliseconds`, even if this process dies.
     """
     names = [source.primary.name for source in sources]
-    pause = Wait("the replicas to catch up", milliseconds / 1000, CATCH_UP_SECONDS)
+    pause = Deadline("the replicas to catch up", milliseconds / 1000, CATCH_UP_SECONDS)
     try:
         for name, answer in fleet.each(lambda link: link.ask("CLIENT", "PAUSE", milliseconds, "WRITE"), names).items():
             if isinstance(answer, ToolkitError):
@@ -211,7 +211,7 @@ def _paused_writes(fleet: Fleet, sources: Sequence[SnapshotSource], milliseconds
         fleet.each(lambda link: link.ask("CLIENT", "UNPAUSE"), names)
 
 
-def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], wait: Wait) -> None:
+def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], deadline: Deadline) -> None:
     """Wait until the replicas among the sources have reached their primaries."""
 
     def offset(name: str) -> int:
@@ -224,5 +224,5 @@ def _await_replicas(fleet: Fleet, sources: Sequence[SnapshotSource], wait: Wait)
             continue
         wanted = offset(source.primary.name)
         while offset(source.node.name) < wanted:
-            if not wait.pause(source.node.name):
+            if not deadline.pause(source.node.name):
                 raise CheckFailed(f"{source.node.name} did not catch up with {source.primary.name} within the pause")

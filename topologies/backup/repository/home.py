@@ -15,7 +15,7 @@ from topologies.backup.docker_objects import HOME
 from topologies.backup.repository.manifest import make_id
 from topologies.backup.repository.restic import SSH_KEY, SSH_KNOWN_HOSTS
 from topologies.errors import Busy, InvalidInput, ToolkitError
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 BEGUN = "begun"
 """Note: a backup or a prune has begun and not ended well, so it may have left data in the repository."""
@@ -158,12 +158,12 @@ class BackupHome:
 
         The archive of a new stack is waited for: it begins right after `up`, and holds the lock for seconds.
         """
-        wait = Wait("the lock of the backups", ARCHIVE_BEGINS_SECONDS)
+        deadline = Deadline("the lock of the backups", ARCHIVE_BEGINS_SECONDS)
         with (self.folder / "lock").open("a+") as file:
             while not _locks(file):
                 file.seek(0)
                 holder = file.read()
-                if holder != ARCHIVE_BEGINS or not wait.pause(holder):
+                if holder != ARCHIVE_BEGINS or not deadline.pause(holder):
                     raise Busy(f"another job is at work on these backups ({holder or 'unknown'}); try again when it has ended")
             file.seek(0)
             file.truncate()

@@ -56,7 +56,7 @@ from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import RESTORE, UPDATE
 from topologies.stack.stack import locks_of
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 OPEN = f"open to applications; if interrupted from here on, run `{Remedy.UP().command()}` for the replicas"
 Proof = Literal["files", "digest", "none"]
@@ -339,7 +339,7 @@ def _with_checked_files(containers: Containers, primaries: Collection[NodeEntry]
 def _await_loaded(access: Access, files: Mapping[str, ShardRecord], report: Report) -> dict[str, Mapping[str, str]]:
     """Wait until all primaries have loaded their files; returns the fields of INFO of each."""
     inventory = access.inventory
-    wait = Wait("all nodes to load their files", ANSWER_SECONDS, POLL_SECONDS)
+    deadline = Deadline("all nodes to load their files", ANSWER_SECONDS, POLL_SECONDS)
     work, containers = DataWork(report), Containers(inventory)
     with Fleet(access, [inventory.node(name) for name in files], timeouts=LOADING_TIMEOUTS) as fleet:
         while True:
@@ -348,11 +348,11 @@ def _await_loaded(access: Access, files: Mapping[str, ShardRecord], report: Repo
             if not waiting:
                 return {name: info_fields(text(link.ask("INFO"))) for name, link in fleet.links.items()}
             if work.advances(observation):
-                wait.restart()
+                deadline.restart()
             if failure := containers.gave_up(inventory.node(node.name) for node in waiting if not node.reachable):
                 raise CheckFailed(failure)
-            if not wait.pause(", ".join(f"{node.name}: {node.problem or 'loading'}" for node in waiting)):
-                raise CheckFailed(wait.timeout_message)
+            if not deadline.pause(", ".join(f"{node.name}: {node.problem or 'loading'}" for node in waiting)):
+                raise CheckFailed(deadline.timeout_message)
 
 
 def _count_keys(loaded: Mapping[str, LoadedNode], files: Mapping[str, ShardRecord]) -> dict[str, int]:

@@ -16,7 +16,7 @@ from topologies.remedies import Remedy
 from topologies.servers.closed_for_restore import FILE
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.05
@@ -32,7 +32,7 @@ def start_nodes(
     """
     inventory = access.inventory
     containers.start(inventory.data_nodes)
-    wait = Wait("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
+    deadline = Deadline("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
     while True:
         observation = observe_stack(access)
         observation.require_no_standby("loading data")
@@ -52,8 +52,8 @@ def start_nodes(
             report(f"the damaged files of {names} are moved to /data/damaged-TIME, where you can delete them later")
             set_files_aside(containers, damaged, backup)
             wait_until(f"{names} to start", partial(_first_silent, access, damaged), ANSWER_SECONDS, error=Unreachable)
-            wait.restart()
-        if not wait.pause(reason := "; ".join(waiting) or "it has no primary"):
+            deadline.restart()
+        if not deadline.pause(reason := "; ".join(waiting) or "it has no primary"):
             raise Unreachable(
                 f"stack {inventory.stack} cannot be restored now: ",
                 reason,

@@ -48,7 +48,7 @@ from topologies.spec.modules.search import Definitions, index_names
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 WIDTH = 4
 """Snapshots that are loaded, and copied, at the same time."""
@@ -339,7 +339,7 @@ def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Re
 
     Only keys that the targets have confirmed count as progress: a target may refuse the same keys forever.
     """
-    outage: Wait | None = None
+    outage: Deadline | None = None
 
     def confirmed() -> None:
         nonlocal outage
@@ -357,7 +357,7 @@ def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Re
             except Unreachable as error:
                 if outage is None:
                     say(f"looking for the present primaries: {error!s}")
-                    outage = Wait("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
+                    outage = Deadline("the primaries of the target", FAILOVER_SECONDS, POLL_SECONDS)
                 if not outage.pause(error):
                     raise
 
@@ -365,7 +365,7 @@ def _copy(access: Access, snapshot: LoadedSnapshot, watch: CopyProgress, say: Re
 def _await_replicas(access: Access) -> None:
     """Wait until every replica has acknowledged what its primary had when this was called."""
     wanted: dict[str, int] = {}
-    wait = Wait("the replicas to have all data", REPLICA_SECONDS, POLL_SECONDS)
+    deadline = Deadline("the replicas to have all data", REPLICA_SECONDS, POLL_SECONDS)
     work, least_missing = DataWork(), math.inf
     while True:
         observation = observe_stack(access)
@@ -380,9 +380,9 @@ def _await_replicas(access: Access) -> None:
             return
         if work.advances(observation) or 0 < sum(missing.values()) < least_missing:
             least_missing = sum(missing.values()) or least_missing
-            wait.restart()
-        if not wait.pause(", ".join(missing) or "no primary answers"):
-            raise CheckFailed(wait.timeout_message)
+            deadline.restart()
+        if not deadline.pause(", ".join(missing) or "no primary answers"):
+            raise CheckFailed(deadline.timeout_message)
 
 
 # ---- side by side -----------------------------------------------------------------------------------------------------------

@@ -16,7 +16,7 @@ from topologies.servers.replies import info_fields
 from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import format_bytes
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 WRITE_PROBE = ("FUNCTION", "DELETE", "no-such-library")
 """A write that changes nothing, because no library can have a hyphen in its name."""
@@ -36,14 +36,14 @@ class Disk:
 
 def require_writable(access: Access, shards: TargetShards) -> None:
     """Raises CheckFailed when a primary refuses writes: without enough replicas, with a full disk, or in a split cluster."""
-    wait = Wait("primaries to accept writes", PATIENCE_SECONDS, POLL_SECONDS)
+    deadline = Deadline("primaries to accept writes", PATIENCE_SECONDS, POLL_SECONDS)
     with Fleet(access, [access.inventory.node(name) for name in shards.primaries]) as fleet:
         while True:
             answers = fleet.each(partial(refusal_of, is_cluster=access.inventory.topology == "cluster"))
             refusals = [f"{name} refuses writes: {answer!s}" for name, answer in answers.items() if answer]
             if not refusals:
                 return
-            if not wait.pause(refusals[0]):
+            if not deadline.pause(refusals[0]):
                 raise CheckFailed(f"{refusals[0].rstrip('.')}. Nothing was changed", Remedy.STATUS(access.inventory.stack))
 
 

@@ -16,7 +16,7 @@ from docker.errors import APIError, NotFound
 from topologies.docker.network.remove_network import NetworkInUse, remove_network
 from topologies.errors import CheckFailed
 from topologies.stack.runs import is_dead, this_run
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 PURPOSE = "redis-topologies.purpose"
 STACK = "redis-topologies.for-stack"
@@ -87,14 +87,14 @@ def remove_all(client: Any, purpose: str, stack: str) -> list[OwnedObject]:
 
 def _remove(client: Any, purpose: str, stack: str, wanted: Callable[[str], bool]) -> list[OwnedObject]:
     chosen = [one for one in find(client, purpose, stack) if wanted(one.run)]
-    left, wait = list(chosen), Wait(f"the removal of a {purpose} of stack {stack}", REMOVAL_SECONDS, POLL_SECONDS)
+    left, deadline = list(chosen), Deadline(f"the removal of a {purpose} of stack {stack}", REMOVAL_SECONDS, POLL_SECONDS)
     while True:
         problems = _removal_problems(client, left)
         # An empty network that Docker has miscounted is in nobody's way. A run after the engine's next start removes it.
         if all(isinstance(problem, NetworkInUse) and not problem.containers for problem in problems.values()):
             return [one for one in chosen if one not in problems]
         listed = "; ".join(f"{one.kind} {one.name}: {_reason(problem)}" for one, problem in problems.items())
-        if not wait.pause(listed):
+        if not deadline.pause(listed):
             raise CheckFailed(f"what was made for a {purpose} of stack {stack} cannot be removed: {listed}")
         left = list(problems)
 

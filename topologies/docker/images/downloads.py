@@ -10,7 +10,7 @@ from topologies.docker.engine.docker_context import configured_proxies
 from topologies.docker.engine.http_proxy import has_proxy
 from topologies.errors import Unreachable
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 T = TypeVar("T")
 
@@ -46,17 +46,17 @@ def carry_over(image: str, is_built: bool) -> str:
 
 def with_retries(attempt: Callable[[], T], report: Report) -> T:
     """Retry `attempt` on a temporary Unreachable. The retry period starts at the first failure, so a slow one is retried too."""
-    wait = None
+    deadline = None
     while True:
         try:
             return attempt()
         except Unreachable as error:
             if not is_temporary(str(error)):
                 raise
-            if wait is None:
+            if deadline is None:
                 report(f"{error!s}; retrying")
-                wait = Wait("a download", RETRY_SECONDS, PAUSE_SECONDS)
-            if not wait.pause(error):
+                deadline = Deadline("a download", RETRY_SECONDS, PAUSE_SECONDS)
+            if not deadline.pause(error):
                 raise
 
 

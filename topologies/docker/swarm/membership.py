@@ -13,7 +13,7 @@ from topologies.errors import CheckFailed, ToolkitError, Unreachable
 from topologies.remedies import Advice, Remedy, advised, by_hand, joined
 from topologies.spec.fields.stack import HostSpec
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 PORT = 2377
 ADDRESS_POOL = ["10.214.0.0/16"]
@@ -171,8 +171,8 @@ def unknown_managers(members: Iterable[Mapping[str, Any]], known: Collection[str
 
 def _remove(client: Any, member: Mapping[str, Any]) -> None:
     client.api.update_node(member["ID"], member["Version"]["Index"], {**member["Spec"], "Role": "worker"})
-    wait = Wait("the managers to agree on the demotion", NOTICED_SECONDS, POLL_SECONDS)
-    while "ManagerStatus" in client.api.inspect_node(member["ID"]) and wait.pause():
+    deadline = Deadline("the managers to agree on the demotion", NOTICED_SECONDS, POLL_SECONDS)
+    while "ManagerStatus" in client.api.inspect_node(member["ID"]) and deadline.pause():
         pass
     client.api.remove_node(member["ID"], force=True)
 
@@ -191,18 +191,18 @@ def outdated_members(members: Iterable[Mapping[str, Any]], addresses: Collection
 
 def _await_lost(client: Any, address: str) -> dict[str, Any] | None:
     """The member at an address, once the others have noticed that it is gone; None without one. Raises CheckFailed."""
-    wait = Wait(f"the other hosts to miss {address}", NOTICED_SECONDS, POLL_SECONDS)
+    deadline = Deadline(f"the other hosts to miss {address}", NOTICED_SECONDS, POLL_SECONDS)
     while (member := {_address(one): one for one in client.api.nodes()}.get(address)) and member["Status"]["State"] != DOWN:
-        if not wait.pause():
+        if not deadline.pause():
             raise CheckFailed(f"the other hosts still see {address}, so it is not lost")
     return member
 
 
 def await_leader(clients: Iterable[Any]) -> None:
     """Wait while the managers elect a leader, which takes some seconds after hosts were started, but not for too long."""
-    wait = Wait("a leader of the swarm", LEADER_SECONDS, POLL_SECONDS)
+    deadline = Deadline("a leader of the swarm", LEADER_SECONDS, POLL_SECONDS)
     for client in clients:
-        while (info := client.info())["Swarm"]["ControlAvailable"] and not managed_swarm(info) and wait.pause():
+        while (info := client.info())["Swarm"]["ControlAvailable"] and not managed_swarm(info) and deadline.pause():
             pass
 
 

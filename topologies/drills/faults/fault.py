@@ -7,7 +7,7 @@ from typing import ClassVar
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.02
 EVIDENCE_SECONDS = 5.0
@@ -15,9 +15,9 @@ EVIDENCE_SECONDS = 5.0
 
 def wait_for(what: str, look: Callable[[], str | None], seconds: float = EVIDENCE_SECONDS) -> str:
     """Call `look` until it returns a sentence; raises FaultFailed with `what` was expected after `seconds`."""
-    wait = Wait(what, seconds, POLL_SECONDS)
+    deadline = Deadline(what, seconds, POLL_SECONDS)
     while (found := look()) is None:
-        if not wait.pause():
+        if not deadline.pause():
             raise FaultFailed(f"{what} was not seen within {seconds:g} s")
     return found
 

@@ -14,7 +14,7 @@ from topologies.servers.node_connections import Fleet, title_of
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import DRILL
 from topologies.stack.stack import locks_of
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.5
 
@@ -81,8 +81,8 @@ def wait_until_healed(access: Access, seconds: float) -> str | None:
 
     Returns what is still wrong after `seconds`, None if nothing is.
     """
-    containers, wait = StackContainers(access.inventory), Wait("a healthy stack", seconds, POLL_SECONDS)
+    containers, deadline = StackContainers(access.inventory), Deadline("a healthy stack", seconds, POLL_SECONDS)
     work = DataWork()
-    while (problem := find_problem(access) or primaries_that_stop(access)) and is_worth_waiting(access, wait, work, problem):
+    while (problem := find_problem(access) or primaries_that_stop(access)) and is_worth_waiting(access, deadline, work, problem):
         ensure_all_running(containers, access.inventory.nodes)
     return problem

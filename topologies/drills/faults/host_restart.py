@@ -16,7 +16,7 @@ from topologies.health.observing.observation import observe_stack
 from topologies.spreader.steadiness import FLAP_SECONDS
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, retry
+from topologies.util.waiting import Deadline, retry
 
 SPREAD_SECONDS = 30.0
 """Time for the switchovers, after `healing.steady_seconds`."""
@@ -37,10 +37,10 @@ class RestartHost(LoseHost):
 
     def prepare(self) -> None:
         """Wait until a further failure of this host does not count as flapping."""
-        node, wait = self.targets[0], Wait("the pause between two restarts", FLAP_SECONDS, POLL_SECONDS)
+        node, deadline = self.targets[0], Deadline("the pause between two restarts", FLAP_SECONDS, POLL_SECONDS)
         if not self.containers.inventory.declared.has_spreaders or self.containers.state(node)["FinishedAt"].startswith(NEVER):
             return
-        while uptime_seconds(self.containers.engines.of(node), self.containers.state(node)) < FLAP_SECONDS and wait.pause():
+        while uptime_seconds(self.containers.engines.of(node), self.containers.state(node)) < FLAP_SECONDS and deadline.pause():
             pass
 
     def evidence(self) -> str:
@@ -61,14 +61,16 @@ class RestartHost(LoseHost):
 
     def await_self_healing(self) -> str | None:
         inventory = self._access.inventory
-        wait = Wait("a safe layout", inventory.declared.healing.steady_seconds + SPREAD_SECONDS, POLL_SECONDS)
+        deadline = Deadline("a safe layout", inventory.declared.healing.steady_seconds + SPREAD_SECONDS, POLL_SECONDS)
         while True:
             observation = observe_stack(self._access)
             if not (problems := [*shape_problems(observation, inventory), *host_loss_problems(observation, inventory)]):
-                self._report(f"  the stack survives the loss of any host again, {wait.elapsed:.0f} s after all nodes were back")
+                self._report(
+                    f"  the stack survives the loss of any host again, {deadline.elapsed:.0f} s after all nodes were back"
+                )
                 return None
-            if not wait.pause():
-                return f"{wait.elapsed:.0f} s after all nodes were back, {problems[0].text}"
+            if not deadline.pause():
+                return f"{deadline.elapsed:.0f} s after all nodes were back, {problems[0].text}"
 
 
 class ShutDownHost(RestartHost):

@@ -32,7 +32,7 @@ from topologies.drills.load.heartbeat import Heartbeat
 from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.requests import track_requests
 from topologies.servers.connect import connect_as_application
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 FLUSH_SECONDS = 0.1
 """A line waits at most this long before it leaves the process."""
@@ -77,9 +77,9 @@ class ClientAgent:
         Heartbeat("clients", origin, self._ended, self._stalls.append).start()
         for client in self.clients:
             client.start()
-        wait = Wait("the clients to connect", CONNECT_SECONDS)
+        deadline = Deadline("the clients to connect", CONNECT_SECONDS)
         for client in self.clients:
-            client.connected.wait(wait.left)
+            client.connected.wait(deadline.left)
         now = time.monotonic_ns()
         for client in self.clients:
             client.start_at = now
@@ -95,9 +95,9 @@ class ClientAgent:
     def stop(self) -> dict[str, Any]:
         for client in self.clients:
             client.stop.set()
-        wait = Wait("the clients to end", JOIN_SECONDS)
+        deadline = Deadline("the clients to end", JOIN_SECONDS)
         for client in self.clients:
-            client.join(wait.left)
+            client.join(deadline.left)
         self.flush()
         return {"operations": self._operations, "threads": sum(client.is_alive() for client in self.clients)}
 

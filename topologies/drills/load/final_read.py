@@ -10,7 +10,7 @@ from topologies.drills.load import connections
 from topologies.drills.load.client_thread import content_of, key_of
 from topologies.drills.load.process_settings import ClientSettings, LaneSettings
 from topologies.drills.load.requests import error_name, last_request
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 TIMEOUT_SECONDS = 2.0
 PAUSE_SECONDS = 0.1
@@ -27,7 +27,7 @@ def read_lane(
     record: Callable[[FinalRead], None],
 ) -> None:  # fmt: skip
     """Read the values 1 to `last_value` of a lane. Chunks that cannot be read within `seconds` are recorded as errors."""
-    wait = Wait(f"the final read of lane {lane.lane}", seconds, PAUSE_SECONDS)
+    deadline = Deadline(f"the final read of lane {lane.lane}", seconds, PAUSE_SECONDS)
     client: connections.Client | None = None
     for first in range(0, last_value + 1, CHUNK):
         last = min(first + CHUNK - 1, last_value)
@@ -39,7 +39,7 @@ def read_lane(
                 entries = client.execute_command("XRANGE", key_of(lane.key, first), "-", "+")
             except Exception as error:
                 client = None
-                if not wait.pause(error_name(error)):
+                if not deadline.pause(error_name(error)):
                     now = time.monotonic_ns() - origin
                     record(FinalRead(now, lane.lane, max(first, 1), last, (), (), None, error_name(error)))
                     break

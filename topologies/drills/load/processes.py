@@ -36,7 +36,7 @@ from topologies.drills.load.process_settings import ClientSettings
 from topologies.drills.load.role_watcher import WatchedNode, WatcherSettings
 from topologies.servers.node_connections import endpoint, inside_endpoint
 from topologies.stack.inventory import Access, NodeEntry
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 MAIN = "main"
 NAMES = {MAIN: "the load", CUT_OFF: "the load that is cut off"}
@@ -95,13 +95,13 @@ class LoadProcesses:
     def wait_writable(self, shards: Sequence[int], since: int, seconds: float) -> bool:
         """Wait until every client on the main side of these shards had a write acknowledged that it started after `since`."""
         lanes = {lane for lane, shard in self.shard_of_lane.items() if shard in shards and lane in self.main_lanes}
-        wait = Wait("acknowledged writes", seconds, POLL_SECONDS)
+        deadline = Deadline("acknowledged writes", seconds, POLL_SECONDS)
         while True:
             acknowledged = self.clients[MAIN].ask("last_acknowledged")["lanes"]
             if all(acknowledged.get(str(lane), 0) > since for lane in lanes):
                 return True
             self.check()
-            if not wait.pause():
+            if not deadline.pause():
                 return False
 
     def renew_logins(self, access: Access, seconds: float) -> None:

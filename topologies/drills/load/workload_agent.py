@@ -23,7 +23,7 @@ from topologies.drills.workloads.player import Instance, Player, WorkloadSetting
 from topologies.drills.workloads.registry import WORKLOADS
 from topologies.recipes.cache_aside import DatabaseUnavailable
 from topologies.servers.connect import connect_as_application
-from topologies.util.waiting import Wait, retry
+from topologies.util.waiting import Deadline, retry
 
 JOIN_SECONDS = 15.0
 RETRY_SECONDS = 0.2
@@ -76,9 +76,9 @@ class WorkloadProcess:
     def stop(self) -> dict[str, Any]:
         for instance in self._instances:
             instance.stopped.set()
-        wait = Wait("the workloads to end", JOIN_SECONDS)
+        deadline = Deadline("the workloads to end", JOIN_SECONDS)
         for instance in self._instances:
-            instance.join(wait.left)
+            instance.join(deadline.left)
         self.flush()
         failure = next((instance.failure for instance in self._instances if instance.failure), None)
         running = sum(instance.is_alive() for instance in self._instances)

@@ -16,7 +16,7 @@ from topologies.drills.workloads.workload import Workload
 from topologies.recipes.job_queue import Job, JobQueue
 from topologies.recipes.request import Client, as_text
 from topologies.util.plural import plural
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 QUEUES = 3
 VISIBILITY_SECONDS = 1.0
@@ -73,8 +73,8 @@ class QueuePlayer(Player):
         """Works off what is left in the queues: every job is processed now, or becomes a dead letter."""
         for name in self.tags[:QUEUES]:
             queue = self.queue(instance.client, name)
-            wait = Wait("an empty queue", EMPTY_SECONDS)
-            while queue.size() and wait.pause():
+            deadline = Deadline("an empty queue", EMPTY_SECONDS)
+            while queue.size() and deadline.pause():
                 self.work_off(instance, queue)
             for job_id in queue.dead_letters():
                 instance.record("dead", job_id, self.now())

@@ -15,7 +15,7 @@ from topologies.drills.workloads.workload import Workload
 from topologies.recipes.request import Client
 from topologies.recipes.write_behind import Apply, WriteBehind
 from topologies.util.plural import plural
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 BUFFERS = 3
 VISIBILITY_SECONDS = 1.0
@@ -63,10 +63,10 @@ class WriteBehindPlayer(Player):
         """Flushes the rest and records what the database has."""
         database = self.database()
         for buffer in self.buffers(instance.client):
-            wait = Wait("an empty buffer", EMPTY_SECONDS)
-            while buffer.size() and wait.left:
+            deadline = Deadline("an empty buffer", EMPTY_SECONDS)
+            while buffer.size() and deadline.left:
                 if not buffer.flush_one(instance.name, database.apply):
-                    wait.pause()
+                    deadline.pause()
             if left := buffer.size():
                 instance.record("left", "", self.now(), left)
         for row in database.all_keys():

@@ -11,7 +11,7 @@ from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import server_info, text
 from topologies.servers.timeouts import LOADING_TIMEOUTS
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 STALL_SECONDS = 600.0
 """How long such work may show no progress. A server reports none within one large key."""
@@ -27,8 +27,8 @@ class DataWork:
         self._report = report
         self._best: dict[tuple[str, str], int] = {}
         self._working: set[str] = set()
-        self._stall = Wait("progress", STALL_SECONDS)
-        self._next_line = Wait("the next line", REPORT_SECONDS)
+        self._stall = Deadline("progress", STALL_SECONDS)
+        self._next_line = Deadline("the next line", REPORT_SECONDS)
 
     def advances(self, observation: Observation) -> bool:
         """Whether some node is at work, and the work has not stood still. A node may be too busy to answer in between."""

@@ -13,7 +13,7 @@ from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
 from topologies.stack.inventory import Inventory, NodeEntry
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 """Longest time for writing all data of a node once."""
 POLL_SECONDS = 0.1
@@ -73,14 +73,14 @@ def await_rewritten(link: Link) -> Files:
 
 
 def _await(link: Link, has_ended: Callable[[Files], bool]) -> Files:
-    wait = Wait(f"{link.node.name} to make progress with its files", STALL_SECONDS, POLL_SECONDS)
+    deadline = Deadline(f"{link.node.name} to make progress with its files", STALL_SECONDS, POLL_SECONDS)
     best = 0
     while not has_ended(found := files(text(link.ask("INFO", "persistence")))):
         if found.progress > best:
             best = found.progress
-            wait.restart()
-        if not wait.pause(found):
-            raise Undetermined(wait.timeout_message)
+            deadline.restart()
+        if not deadline.pause(found):
+            raise Undetermined(deadline.timeout_message)
     return found
 
 

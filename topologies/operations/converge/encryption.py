@@ -17,7 +17,7 @@ from topologies.servers.replies import Replication, Reply, role
 from topologies.servers.tls_handshake import fingerprint_at
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 LINK_PARAMETERS = ("tls-replication", "tls-cluster")
 """With which protocol a node opens connections to the others."""
@@ -107,10 +107,10 @@ def _all(fleet: Fleet, names: Iterable[str], do: Callable[[Link], object]) -> No
         link.ensure_ours()
         return do(link)
 
-    wait = Wait("busy nodes to answer", BUSY_SECONDS)
+    deadline = Deadline("busy nodes to answer", BUSY_SECONDS)
     while errors := {name: one for name, one in fleet.each(checked, names).items() if isinstance(one, ToolkitError)}:
         error = min(errors.values(), key=lambda error: isinstance(error, Unreachable))
-        if not (isinstance(error, Unreachable) and wait.pause(error)):
+        if not (isinstance(error, Unreachable) and deadline.pause(error)):
             raise error
         names = list(errors)
 
@@ -143,9 +143,9 @@ def _restart_sentinels(inventory: Inventory, report: Report, is_other_trust: boo
         assert containers is not None  # noqa: S101 - narrows the type
         report(f"{node.name} restarts to read its ports and certificates")
         containers.restart(node)
-        wait = Wait(f"{node.name} to answer", RESTART_SECONDS)
+        deadline = Deadline(f"{node.name} to answer", RESTART_SECONDS)
         while not is_redis_at(endpoint(node), PROBE_SECONDS, inventory.ca):
-            if not wait.pause():
+            if not deadline.pause():
                 raise CheckFailed(f"{node.name} does not answer after its restart: ", containers.last_words(node))
     return [node.name for node in outdated]
 

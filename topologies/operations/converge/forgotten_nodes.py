@@ -4,7 +4,7 @@ Nodes ban its id for a minute, and from Redis 7.2 on tell others to do the same 
 """
 
 from topologies.health.observing.observation import Observation
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 BAN_SECONDS = 60.0
 
@@ -13,7 +13,7 @@ class ForgottenNodes:
     """Follows such nodes through the observations of one wait."""
 
     def __init__(self) -> None:
-        self._acquainted: Wait | None = None
+        self._acquainted: Deadline | None = None
 
     @property
     def further_seconds(self) -> float:
@@ -28,5 +28,5 @@ class ForgottenNodes:
             unaware = [other for other in others if view.knows(other.my_id) and not other.knows(view.my_id)]
             is_forgotten = len(unaware) == len(others) and all(other.state_ok for other in others)
             if unaware and (self._acquainted or is_forgotten):
-                self._acquainted = Wait("the end of the ban", view.node_timeout_ms / 1000)
+                self._acquainted = Deadline("the end of the ban", view.node_timeout_ms / 1000)
         return bool(self._acquainted and self._acquainted.left)

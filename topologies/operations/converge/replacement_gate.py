@@ -27,7 +27,7 @@ from topologies.servers.node_connections import Fleet
 from topologies.stack.consent import has_consent
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 QUIET_SECONDS = 5.0
 """A wait is reported once, and only if it lasts longer than the usual return of the previous node."""
@@ -65,8 +65,8 @@ def await_turn(
     if surge:
         access = _with_temporary(access, name, surge, report, gone)
     inventory = access.inventory
-    quiet, has_reported = Wait("a turn without a word", QUIET_SECONDS), False
-    settling = Wait("the nodes to settle by themselves", SETTLE_SECONDS)
+    quiet, has_reported = Deadline("a turn without a word", QUIET_SECONDS), False
+    settling = Deadline("the nodes to settle by themselves", SETTLE_SECONDS)
 
     def problem_of(observation: Observation) -> str | None:
         nonlocal has_reported

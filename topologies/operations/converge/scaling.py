@@ -56,7 +56,7 @@ from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 ROUNDS = 5
 """Each round of handing over and moving slots leaves less to do, unless nodes fail in between."""
@@ -141,7 +141,7 @@ def _await_staying(access: Access, report: Report) -> None:
     Raises Unreachable after the time that a stack has to reach its shape, and CheckFailed for a node that cannot start.
     """
     inventory = access.inventory
-    wait = Wait("the data nodes to answer", default_seconds(inventory), POLL_SECONDS)
+    deadline = Deadline("the data nodes to answer", default_seconds(inventory), POLL_SECONDS)
     silent_nodes = SilentNodes(inventory, report)
     with Fleet(access, inventory.data_nodes) as fleet:
         while True:
@@ -152,7 +152,7 @@ def _await_staying(access: Access, report: Report) -> None:
                 return
             if failed := silent_nodes.check(observation):
                 raise CheckFailed(f"stack {inventory.stack} keeps its sentinels, which go on watching, because ", failed)
-            if not wait.pause(silent[0].problem):
+            if not deadline.pause(silent[0].problem):
                 raise Unreachable(
                     f"stack {inventory.stack} keeps its sentinels, which go on watching, because {silent[0].problem}",
                     Remedy.UP(inventory.stack, when=f"to bring {', '.join(node.name for node in silent)} back first"),
@@ -266,7 +266,7 @@ def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
     for state in observe_fleet(fleet, whole.inventory).answering:
         if state.is_primary and state.keys and any(node.name == state.name for node in leaving):
             await_trim(fleet.links[state.name])
-    wait = Wait(f"{_names(leaving)} to leave", FORGET_SECONDS, POLL_SECONDS)
+    deadline = Deadline(f"{_names(leaving)} to leave", FORGET_SECONDS, POLL_SECONDS)
     while True:
         observation = observe_fleet(fleet, whole.inventory)
         _require_empty(observation, leaving)
@@ -276,8 +276,8 @@ def _forget(fleet: Fleet, whole: Access, target: Inventory, leaving: Collection[
         for line in dict.fromkeys(action.text for action in step.actions if action.text):
             report(line)
         act(fleet, step.actions, whole.credentials)
-        if not wait.pause("; ".join(dict.fromkeys(awaited.text for awaited in step.waits)) or "the others still know them"):
-            raise CheckFailed(wait.timeout_message)
+        if not deadline.pause("; ".join(dict.fromkeys(awaited.text for awaited in step.waits)) or "the others still know them"):
+            raise CheckFailed(deadline.timeout_message)
 
 
 def _reset_node(link: Link) -> None:

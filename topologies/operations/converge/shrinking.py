@@ -15,7 +15,7 @@ from topologies.servers.replies import data_memory_bytes, info_fields, text
 from topologies.stack.inventory import Access
 from topologies.util.byte_sizes import MIB, format_bytes
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 STALL_SECONDS = 60.0
 
@@ -49,13 +49,13 @@ def _memory(link: Link) -> dict[str, str]:
 
 
 def _await_eviction(link: Link, maxmemory: int) -> None:
-    wait, least = Wait(f"{link.node.name} to evict keys", STALL_SECONDS), None
+    deadline, least = Deadline(f"{link.node.name} to evict keys", STALL_SECONDS), None
     while (used := data_memory_bytes(_memory(link))) > maxmemory * TOLERANCE:
         if least is None or used < least:
             least = used
-            wait.restart()
-        if not wait.pause(f"its data takes {format_bytes(used)}"):
-            raise CheckFailed(wait.timeout_message)
+            deadline.restart()
+        if not deadline.pause(f"its data takes {format_bytes(used)}"):
+            raise CheckFailed(deadline.timeout_message)
 
 
 def _rewrite(link: Link) -> bool:

@@ -25,7 +25,7 @@ from topologies.stack.find_project import find_project
 from topologies.stack.inventory import Access, Inventory
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait, wait_until
+from topologies.util.waiting import Deadline, wait_until
 
 LINK_SECONDS = 30.0
 POLL_SECONDS = 0.5
@@ -230,7 +230,7 @@ def await_links(
 ) -> None:
     """Wait until nodes have the data of the other site. Raises CheckFailed when one refuses it, or cannot reach it."""
     what = f"stack {site.name} to follow {source}"
-    quiet = Wait(what, LINK_SECONDS, POLL_SECONDS)
+    quiet = Deadline(what, LINK_SECONDS, POLL_SECONDS)
     work = DataWork(report, awaits_snapshots=True)
     while True:
         observation = observe_fleet(fleet, site.inventory)

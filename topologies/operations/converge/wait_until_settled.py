@@ -11,7 +11,7 @@ from topologies.operations.converge.silent_nodes import SilentNodes
 from topologies.remedies import Message
 from topologies.servers.node_connections import Fleet
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 PATIENCE_SECONDS = 120.0
 """Time for a restarted node to answer, and for all to agree again."""
@@ -31,7 +31,7 @@ def await_settled(
     inventory = containers.inventory
     silent_nodes = SilentNodes(inventory, report, connect=lambda _: containers)
     looping = LoopingReplicas(fleet, inventory, report)
-    quiet = Wait("the nodes to settle", PATIENCE_SECONDS)
+    quiet = Deadline("the nodes to settle", PATIENCE_SECONDS)
     work = DataWork(report)
     slow_answers = SlowAnswers(fleet)
     while True:

@@ -20,7 +20,7 @@ from topologies.servers.node_connections import Command, Fleet
 from topologies.servers.replies import items, pairs, text
 from topologies.servers.server_connection import Refused
 from topologies.servers.slot_keys import Size
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.02
 QUIET_SECONDS = 120.0
@@ -127,7 +127,7 @@ def migrate(fleet: Fleet, method: Method, cluster: ClusterSlots, moves: Sequence
 
 def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_lock: Callable[[], None]) -> list[Migration]:
     """Wait until all migrations of these nodes have ended, however they end; returns them. Raises Undetermined."""
-    wait = Wait("migrations of slots to make progress", QUIET_SECONDS, POLL_SECONDS)
+    deadline = Deadline("migrations of slots to make progress", QUIET_SECONDS, POLL_SECONDS)
     seen: list[list[Migration]] = []
     while True:
         by_node = {node: _migrations(fleet, method, node) for node in nodes}
@@ -139,10 +139,10 @@ def wait_until_idle(fleet: Fleet, method: Method, nodes: Sequence[str], keep_loc
             return now
         if now not in seen:  # an import that is repeated goes through the same states
             seen.append(now)
-            wait.restart()
+            deadline.restart()
         keep_lock()
-        if not wait.pause(", ".join(running)):
-            raise Undetermined(wait.timeout_message, Remedy.STATUS())
+        if not deadline.pause(", ".join(running)):
+            raise Undetermined(deadline.timeout_message, Remedy.STATUS())
 
 
 def cancel(fleet: Fleet, method: Method, nodes: Iterable[str]) -> None:

@@ -7,7 +7,7 @@ from topologies.health.observing.slots import ClusterSlots
 from topologies.operations.reshard.journal import JournalEntry
 from topologies.servers.node_connections import Fleet
 from topologies.servers.replies import text
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 BUMPS = 2
 POLL_SECONDS = 0.05
@@ -58,7 +58,7 @@ def raise_epoch(fleet: Fleet, successor: str, other: str) -> None:
     """
     for _ in range(BUMPS):
         for name in (other, successor):
-            wait = Wait(f"{name} to raise its epoch", BUMP_SECONDS, POLL_SECONDS)
+            deadline = Deadline(f"{name} to raise its epoch", BUMP_SECONDS, POLL_SECONDS)
             fleet.links[name].ensure_ours()
-            while not text(fleet.links[name].ask("CLUSTER", "BUMPEPOCH")).startswith("BUMPED") and wait.pause():
+            while not text(fleet.links[name].ask("CLUSTER", "BUMPEPOCH")).startswith("BUMPED") and deadline.pause():
                 pass

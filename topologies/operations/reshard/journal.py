@@ -30,7 +30,7 @@ from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.runs import is_dead, this_run
 from topologies.util import real_time as time
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 LEASE_SECONDS = 10.0
 RENEW_SECONDS = 2.0
@@ -202,7 +202,7 @@ class Journal:
 
     def wait_for_lock(self, report: Callable[[str], None]) -> JournalState:
         """Take the lock, waiting up to one lease in case its holder has died. Raises Busy."""
-        wait = Wait("the lock for moving slots", LEASE_SECONDS + 1, POLL_SECONDS)
+        deadline = Deadline("the lock for moving slots", LEASE_SECONDS + 1, POLL_SECONDS)
         reported = False
         while True:
             try:
@@ -211,7 +211,7 @@ class Journal:
                 if not reported:
                     report(f"{error.message.reason}; waiting until that lock ends")
                 reported = True
-                if not wait.pause():
+                if not deadline.pause():
                     raise
 
     def keep_lock(self) -> None:

@@ -19,7 +19,7 @@ from topologies.servers.key_connection import KeyLink, RawCommand
 from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import KeyBatch
 from topologies.stack.inventory import Access
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 COPIED_BYTES = 1_000_000
 """A larger key is not copied, because reading it would block its node a second time. Only its name is kept."""
@@ -109,7 +109,7 @@ def _primary_offset(link: KeyLink) -> int:
 
 
 def _reaches(replica: KeyLink, offset: int) -> bool:
-    wait = Wait(f"{replica.node.name} to receive the moved keys", REPLICA_SECONDS, POLL_SECONDS)
+    deadline = Deadline(f"{replica.node.name} to receive the moved keys", REPLICA_SECONDS, POLL_SECONDS)
     while True:
         try:
             role: Any = replica.ask("ROLE")
@@ -119,7 +119,7 @@ def _reaches(replica: KeyLink, offset: int) -> bool:
             return False
         if role[4] >= offset:
             return True
-        if not wait.pause():
+        if not deadline.pause():
             return False
 
 

@@ -35,7 +35,7 @@ from topologies.servers.slot_keys import LargeKey, Size
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
 from topologies.util.progress import Report
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 Watch = Callable[[Progress], None]
 
@@ -226,7 +226,7 @@ class _Run:
     def _settle(self) -> ClusterSlots:
         """Wait until every slot is served by one primary and all primaries serve clients, for example during a failover."""
         cluster = self._access.inventory.cluster
-        wait = Wait("all slots to be served", SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0))
+        deadline = Deadline("all slots to be served", SETTLE_SECONDS + 6 * (cluster.node_timeout_ms / 1000 if cluster else 5.0))
         while True:
             found = self.observe()
             self._remove_outdated_marks(found)
@@ -238,7 +238,7 @@ class _Run:
                     raise Unreachable(f"{', '.join(waiting)} came back and take no writes yet")
                 return found
             except (Unreachable, CheckFailed) as error:
-                if not wait.pause(error):
+                if not deadline.pause(error):
                     raise
             if self.has_lock:
                 self._keep_lock()

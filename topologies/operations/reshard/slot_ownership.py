@@ -25,7 +25,7 @@ from topologies.servers.server_connection import Refused, worked
 from topologies.servers.slot_keys import count_keys
 from topologies.stack.inventory import Access
 from topologies.util.plural import plural
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 REPLICA_SECONDS = 1.0
 REPLICA_POLL_SECONDS = 0.005
@@ -101,9 +101,9 @@ def _claim(access: Access, cluster: ClusterSlots, target: KeyLink, slots: Sequen
 
 def _wait_until_known(replica: KeyLink, slots: Sequence[int], owner: str) -> None:
     """Wait until a replica knows who owns the slots; one that does not answer is skipped."""
-    wait = Wait(f"{replica.node.name} to know the new owner", REPLICA_SECONDS, REPLICA_POLL_SECONDS)
+    deadline = Deadline(f"{replica.node.name} to know the new owner", REPLICA_SECONDS, REPLICA_POLL_SECONDS)
     with suppress(ToolkitError):
-        while _unknown_slots(replica, slots, owner) and wait.pause():
+        while _unknown_slots(replica, slots, owner) and deadline.pause():
             pass
 
 

@@ -22,7 +22,7 @@ from topologies.plan.nodes import PARAMETERS_LABEL, Plan, PlannedNode
 from topologies.security.acl_rules import user_names
 from topologies.security.node_certificates import renewed
 from topologies.security.password_generations import credentials
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 PARAMETER_TRIAL = "parameter-trial"
 """Purpose of the container that this module creates."""
@@ -80,8 +80,8 @@ def _refusal_of(client: docker.DockerClient, plan: Plan, node: PlannedNode, file
             )
         declared = "modules, parameters and users" if plan.spec.engine.modules else "parameters and users"
         what = f"with the declared {declared}" if node.kind == "data" else "as a sentinel"
-        wait, log = Wait("a server with the declared parameters", TRIAL_SECONDS, POLL_SECONDS), ""
-        while wait.pause():
+        deadline, log = Deadline("a server with the declared parameters", TRIAL_SECONDS, POLL_SECONDS), ""
+        while deadline.pause():
             container.reload()
             log = container.logs(tail=60).decode(errors="replace")
             if READY[node.kind] in log:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from topologies.errors import Busy, InvalidInput
 from topologies.remedies import Remedy
-from topologies.util.waiting import Wait
+from topologies.util.waiting import Deadline
 
 PROC = Path("/proc")
 PLUGIN_EXIT_SECONDS = 5.0
@@ -164,8 +164,8 @@ def end_orphaned_plugins(project: Path) -> None:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(plugin.pid, number)
             ended[plugin.pid] = plugin.name
-        wait = Wait("plugins to end", PLUGIN_EXIT_SECONDS)
-        while any(process_name(plugin.pid) for plugin in orphans) and wait.pause("some still run"):
+        deadline = Deadline("plugins to end", PLUGIN_EXIT_SECONDS)
+        while any(process_name(plugin.pid) for plugin in orphans) and deadline.pause("some still run"):
             pass
     if ended:
         names = ", ".join(ended.values())
