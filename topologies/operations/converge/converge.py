@@ -27,7 +27,7 @@ from topologies.operations.converge.parameters import settle_parameters
 from topologies.operations.converge.replication import decide_replication
 from topologies.operations.converge.sentinels import decide_sentinels
 from topologies.operations.converge.silent_nodes import SilentNodes
-from topologies.operations.converge.standby_links import place_nodes, step_down_if_replaced, update_standby
+from topologies.operations.converge.standby_links import assign_site_roles, step_down_if_replaced, update_standby
 from topologies.operations.converge.standby_roles import decide_standby
 from topologies.remedies import Message, Remedy, advised, joined
 from topologies.servers.closed_for_restore import backup_to_come
@@ -197,7 +197,7 @@ def reach_shape(
         is_done = not forgotten.may_be_dropped(observation) and step.is_done
         if is_done or (away and memory.only_waits(step, time.monotonic()) and not is_copying(observation)):
             if not is_placed and decide_standby(observation, inventory) is not None:
-                place_nodes(fleet, access, observation, report)
+                assign_site_roles(fleet, access, observation, report)
                 is_placed, started = True, time.monotonic()
                 continue
             copied = copy_functions(access, observation, report)

@@ -84,7 +84,7 @@ def step_down_if_replaced(fleet: Fleet, access: Access, report: Report) -> None:
     if not can_be_site(inventory.declared) or (observation := observe_fleet(fleet, inventory)).is_standby:
         return
     if answering(observation) and is_blank(observation):
-        return  # see `place_nodes`
+        return  # see `assign_site_roles`
     try:
         if _replacement(site, observation) is None:
             return
@@ -139,7 +139,7 @@ def _keys(observation: Observation) -> int:
     return max((node.keys for node in observation.nodes), default=0)
 
 
-def place_nodes(fleet: Fleet, access: Access, observation: Observation, report: Report) -> None:
+def assign_site_roles(fleet: Fleet, access: Access, observation: Observation, report: Report) -> None:
     """Link a standby to the other site, give a blank stack its role, or attach the nodes that have missed a promotion."""
     site = Site(access)
     if observation.is_standby or (is_blank(observation) and site.inventory.declared.standby_of):

@@ -22,7 +22,7 @@ def is_blank(observation: Observation) -> bool:
 
 
 def decide_standby(observation: Observation, inventory: Inventory) -> Decision | None:
-    """The steps of convergence before `place_nodes`; None if the roles of the stack do not depend on another site.
+    """The steps of convergence before `assign_site_roles`; None if the roles of the stack do not depend on another site.
 
     No node of a standby is promoted. A blank stack gets no primary until it is known that no other site has its data.
     """
