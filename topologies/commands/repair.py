@@ -18,7 +18,7 @@ from topologies.health.diagnosing.copies import describe_stale
 from topologies.health.diagnosing.problem_types import Problem
 from topologies.health.gather import with_ages
 from topologies.health.observing.observation import observe_stack
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.repair.repair_stages import Assessment, RepairResult, assess, repair
 from topologies.stack.lock import REPAIR
 from topologies.util.plural import plural
@@ -58,7 +58,11 @@ def main(
             show(console, assessment)
         return ExitCode.MISSED if assessment.problems else ExitCode.OK
     path = record or stack.project.folder / REPORTS / f"repair-{stack}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}.jsonl"
-    with stack.locks.hold(REPAIR), noted(access.inventory, "repair"), show_progress(make_console(stderr=True)) as (report, watch):
+    with (
+        stack.locks.hold(REPAIR),
+        mark_operation(access.inventory, "repair"),
+        show_progress(make_console(stderr=True)) as (report, watch),
+    ):
         try:
             result = repair(access, path, accept_loss, report, watch, lambda first: None if as_json else show(console, first))
         except ToolkitError as error:

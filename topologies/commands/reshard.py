@@ -24,7 +24,7 @@ from topologies.errors import CheckFailed, UsageError
 from topologies.health.diagnosing.guarantees import WHY_THREE, lacks_voters
 from topologies.health.diagnosing.problem_types import shorten
 from topologies.health.observing.observation import observe_stack
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.dissolved_shards import dissolved_shards, refound_shards
 from topologies.operations.reshard.description import consequences, headline, outcome
 from topologies.operations.reshard.key_mover import Progress
@@ -238,7 +238,11 @@ def show_plan(console: Console, proposal: Proposal) -> None:
 def _moving(access: Access) -> Iterator[tuple[Callable[[str], None], Callable[[Progress], None]]]:
     """Hold the lock of a reshard, and show its progress."""
     inventory = access.inventory
-    with locks_of(access).hold(RESHARD), noted(inventory, "reshard"), show_progress(make_console(stderr=True)) as callbacks:
+    with (
+        locks_of(access).hold(RESHARD),
+        mark_operation(inventory, "reshard"),
+        show_progress(make_console(stderr=True)) as callbacks,
+    ):
         yield callbacks
 
 

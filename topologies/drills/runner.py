@@ -35,7 +35,7 @@ from topologies.errors import InvalidInput, ToolkitError
 from topologies.health.diagnosing.hosts import majority_warnings
 from topologies.health.observing.drift import settings_drift
 from topologies.health.observing.observation import Observation, observe_stack
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.hand_back import hand_back
 from topologies.operations.converge.spread_primaries import spread_primaries
 from topologies.remedies import Remedy
@@ -213,7 +213,7 @@ class DrillRunner:
             seed=request.seed + number, origin_url=request.origin_url,
         )  # fmt: skip
         with (
-            noted(self._access.inventory, f"drill {self._drill.name}") as note_phase,
+            mark_operation(self._access.inventory, f"drill {self._drill.name}") as note_phase,
             start_load(load_request, containers, history, self._clock_origin) as load,
             user_command.connected(own_load, access, self._report_progress) if own_load else nullcontext() as command,
         ):

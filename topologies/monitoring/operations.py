@@ -53,7 +53,7 @@ class OperationMarker:
 
 
 @contextmanager
-def noted(inventory: Inventory, operation: str) -> Iterator[Callable[[str], None]]:
+def mark_operation(inventory: Inventory, operation: str) -> Iterator[Callable[[str], None]]:
     """Mark an operation on a stack while it is under way; what is yielded takes the names of its phases."""
     if inventory.declared.monitoring is None:
         yield lambda _: None

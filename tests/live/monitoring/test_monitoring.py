@@ -17,7 +17,7 @@ from tests.live.monitored import SCRAPE_SECONDS, SMALL, firing, missing_nodes, p
 from tests.live.receivers import MailServer, WebServer, serving
 from tests.waiting import wait_until
 from topologies.monitoring import image
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.monitoring.prometheus import DASHBOARDS
 from topologies.monitoring.shared_container import ask, is_watched, watched_stacks
 from topologies.monitoring.targets import backup_targets
@@ -121,7 +121,7 @@ def test_every_panel_of_the_dashboards_has_data(stacks: tuple[Stack, Stack]) -> 
     def without_data() -> str:
         return "; ".join(sorted(one for one in queries if not query(one.replace("$stack", stack.name))))
 
-    with noted(stack.access().inventory, "drill crash-primary"):
+    with mark_operation(stack.access().inventory, "drill crash-primary"):
         wait_until("data for every panel", without_data, 2 * SCRAPE_SECONDS, 2)
 
 

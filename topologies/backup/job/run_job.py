@@ -57,7 +57,7 @@ from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.images.provide import provide_image
 from topologies.docker.volumes.host_folders import require_shared_folder
 from topologies.errors import ExitCode, ToolkitError, Unreachable
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.plan.nodes import CLIENT_IMAGE
 from topologies.remedies import Advice
 from topologies.spec.host_names import LOCAL_HOST
@@ -162,7 +162,7 @@ def run_job(
                 on_swapped()
 
     access = backups.access
-    with noted(access.inventory, request.operation) if access and request.operation else contextlib.nullcontext():
+    with mark_operation(access.inventory, request.operation) if access and request.operation else contextlib.nullcontext():
         answer = (container or JobContainer()).ask(backups, request, handle)
     result: T = TypeAdapter(request.result_type()).validate_python(answer.result)
     return result

@@ -14,7 +14,7 @@ from topologies.data.copy.copy_snapshots import CopyResult, copy_into_stack, ign
 from topologies.data.copy.stream import CopyProgress
 from topologies.data.scratch_content import Content
 from topologies.docker.containers.node_containers import Containers
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.closed_nodes import closed_purposes, open_nodes, telling_what_stays_closed
 from topologies.operations.reshard.journal import discard_restored
 from topologies.servers.closed_for_restore import is_given_up
@@ -45,7 +45,7 @@ def copy_into_closed_stack(
     containers, nodes = Containers(access.inventory), access.inventory.data_nodes
     with (
         locks_of(access).hold(RESTORE, within=UPDATE if within_up else None),
-        noted(access.inventory, "restore"),
+        mark_operation(access.inventory, "restore"),
         telling_what_stays_closed(access, say),
     ):
         unfinished = closed_purposes(access, start_nodes(access, containers, name, replace, say))

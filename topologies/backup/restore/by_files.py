@@ -40,7 +40,7 @@ from topologies.errors import CheckFailed, HoldsData, ToolkitError, Undetermined
 from topologies.health.observing.data_work import STALL_SECONDS, DataWork
 from topologies.health.observing.observation import ClusterView, Observation, observe_fleet, observe_stack
 from topologies.health.observing.shards import live_shard_of, live_shards
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.operations.converge.closed_nodes import open_nodes, telling_what_stays_closed
 from topologies.operations.converge.converge import reach_shape
 from topologies.operations.converge.return_to_shards import return_spare_replicas
@@ -119,7 +119,7 @@ def restore_by_files(
         raise FilesDoNotFit("the volumes of the nodes are on several machines")
     with (
         locks_of(access).hold(RESTORE, within=UPDATE if within_up else None),
-        noted(access.inventory, "restore"),
+        mark_operation(access.inventory, "restore"),
         telling_what_stays_closed(access, report),
     ):
         return _restore(backups, access, manifest, replace, report, proof, shard, job)

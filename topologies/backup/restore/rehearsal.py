@@ -18,7 +18,7 @@ from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.network.remote_engine import require_local_engine
 from topologies.errors import Busy, CheckFailed, ToolkitError, Undetermined
-from topologies.monitoring.operations import noted
+from topologies.monitoring.operations import mark_operation
 from topologies.servers.application_client import application_client
 from topologies.spec.fields.backup import BackupSettings
 from topologies.spec.host_names import LOCAL_HOST
@@ -67,7 +67,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     try:
         with (
             locks_of(backups.access or backups.stack).hold(PURPOSE),
-            noted(backups.access.inventory, "rehearsal") if backups.access else nullcontext(),
+            mark_operation(backups.access.inventory, "rehearsal") if backups.access else nullcontext(),
             throwaway_stack(copied, PURPOSE, backups.stack, report) as temporary,
         ):
             up_seconds = time.monotonic() - began
