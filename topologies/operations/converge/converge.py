@@ -189,7 +189,7 @@ def reach_shape(
     worked_at = started
     forgotten = ForgottenNodes()
     while True:
-        observation = _dated(observe_fleet(fleet, inventory), inventory)
+        observation = _with_copy_ages(observe_fleet(fleet, inventory), inventory)
         refuse_strangers(observation)
         check(observation, inventory)
         align_replicas(access, observation, report)
@@ -219,7 +219,7 @@ def reach_shape(
         _pause(now - started)
 
 
-def _dated(observation: Observation, inventory: Inventory) -> Observation:
+def _with_copy_ages(observation: Observation, inventory: Inventory) -> Observation:
     """Add the ages of stale copies when one of them may have to replace a lost primary. Reading them is slow."""
     nodes = observation.data_nodes(inventory)
     is_due = any(node.is_blank for node in nodes) or not any(node.is_primary for node in nodes)
