@@ -220,7 +220,7 @@ def image_of(spec: Spec) -> str:
     return spec.engine.image or built_image(release(spec.engine.name, spec.engine.version))
 
 
-def _tried(spec: Spec) -> dict[str, str]:
+def _tried_settings_label(spec: Spec) -> dict[str, str]:
     """The label with a digest of the settings that were tried on a temporary server; none where that is not needed."""
     raised = spec.limits.files > DEFAULT_FILES
     recent_eviction = [spec.memory.eviction] if spec.memory.eviction.endswith("-lrm") else []
@@ -349,7 +349,7 @@ def make_plan(
             f"{LABEL_PREFIX}.topology": spec.topology,
             f"{LABEL_PREFIX}.shards": str(spec.shard_count),
             **({TLS_LABEL: spec.tls.mode} if spec.tls.is_on else {}),
-            **_tried(spec),
+            **_tried_settings_label(spec),
             **({PLACES_LABEL: written_places(places)} if places else {}),
         },
         nodes=tuple(nodes()),
