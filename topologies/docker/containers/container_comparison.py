@@ -17,7 +17,7 @@ from topologies.util.byte_sizes import MIB
 
 SET_BACK = ("memory", "CPUs", "restart policy", "networks")
 """Settings that can be changed on a running container, by hand and by the convergence."""
-FIXED = ("user", "open files", "processes", "patience on stop", "published ports", "owner", "TLS")
+FIXED = ("user", "open files", "processes", "stop timeout", "published ports", "owner", "TLS")
 """Settings of the spec that only a new container can have, besides the image."""
 HARDENED = {
     "state": "running",
@@ -43,7 +43,7 @@ def declared_container(inventory: Inventory, node: NodeEntry) -> dict[str, str]:
         "processes": str(spec.limits.processes),
         **({"CPUs": f"{spec.limits.cpus:g}"} if spec.limits.cpus and not node.is_sentinel else {}),
         "restart policy": "no" if stays_down else _restart_policy(inventory),
-        "patience on stop": f"{spec.limits.stop_timeout_seconds} s",
+        "stop timeout": f"{spec.limits.stop_timeout_seconds} s",
         "published ports": _list(f"{node.host}:{outside}->{inside}" for inside, outside in ports),
         "networks": f"{inventory.network.name} {node.address}",
         "mounts": f"/config read-only, /data {node.volume}",
@@ -92,7 +92,7 @@ def live_container(inspection: Mapping[str, Any]) -> dict[str, str]:
         "processes": str(limits.get("nproc", "unbounded")),
         "CPUs": f"{host['NanoCpus'] / 10**9:g}" if host.get("NanoCpus") else "unbounded",
         "restart policy": host["RestartPolicy"]["Name"] or "no",
-        "patience on stop": f"{config.get('StopTimeout', 10)} s",
+        "stop timeout": f"{config.get('StopTimeout', 10)} s",
         "published ports": _list(_published(host.get("PortBindings") or {})),
         "networks": _list(
             f"{name} {(network.get('IPAMConfig') or {}).get('IPv4Address', '')}" for name, network in networks.items()

@@ -180,7 +180,7 @@ def test_a_hardened_container_is_as_declared() -> None:
         ("HostConfig", "RestartPolicy", {"Name": "always"}, "restart policy"),
         ("HostConfig", "PortBindings", {"6379/tcp": [{"HostIp": "", "HostPort": "6379"}]}, "published ports"),
         ("Config", "User", "", "user"),
-        ("Config", "StopTimeout", 10, "patience on stop"),
+        ("Config", "StopTimeout", 10, "stop timeout"),
         ("State", "Status", "paused", "state"),
         ("NetworkSettings", "Networks", {}, "networks"),
     ],
