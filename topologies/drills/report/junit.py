@@ -1,6 +1,7 @@
 """The same findings for continuous integration: one test case per check and objective of every repetition."""
 
 from collections.abc import Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 from xml.etree import ElementTree
@@ -37,18 +38,24 @@ def _cases(journal: Journal) -> Iterator[_Case]:
 
 
 def junit(journal: Journal) -> str:
-    """JUnit XML. False is a failure; unknown, and whatever broke the drill, is an error: neither is a pass."""
+    """JUnit XML. False is a failure; unknown, and whatever broke the drill, is an error: neither is a pass.
+
+    All cases judge the same run, so each gets an equal share of its duration: CI systems add these up.
+    """
     cases = list(_cases(journal))
+    seconds = (datetime.fromisoformat(journal.finished) - datetime.fromisoformat(journal.started)).total_seconds()
     suite = ElementTree.Element(
         "testsuite",
         name=f"{journal.drill.name} on {journal.stack}",
         tests=str(len(cases)),
         failures=str(sum(case.verdict is Verdict.FALSE for case in cases)),
         errors=str(sum(case.verdict is Verdict.UNKNOWN for case in cases)),
+        time=f"{seconds:.3f}",
         timestamp=journal.started,
     )
     for case in cases:
         test = ElementTree.SubElement(suite, "testcase", name=case.name, classname=f"drills.{journal.stack}.{journal.drill.name}")
+        test.set("time", f"{seconds / len(cases):.3f}")
         if case.verdict is not Verdict.TRUE:
             kind = "failure" if case.verdict is Verdict.FALSE else "error"
             summary = case.summary.translate(_NOT_IN_XML)

@@ -307,6 +307,12 @@ def test_junit_counts_failures_and_errors() -> None:
     assert [case.get("name") for case in bad.iter("testcase") if case.find("failure") is not None] == ["objective unavailable"]
 
 
+def test_the_cases_of_junit_add_up_to_the_duration_of_the_drill() -> None:
+    suite = parsed(junit.junit(journal_of(GOOD)))
+    assert float(suite.get("time")) == 60
+    assert sum(float(case.get("time")) for case in suite.iter("testcase")) == pytest.approx(60, abs=0.05)
+
+
 # --- the page -----------------------------------------------------------------------------------------------------------
 
 
