@@ -3,8 +3,7 @@
 import logging
 import random
 import re
-from collections.abc import Callable, Sequence
-from functools import partial
+from collections.abc import Sequence
 
 from redis.crc import key_slot
 
@@ -27,7 +26,6 @@ from topologies.operations.converge.replication import watched_primary
 from topologies.operations.switchover import switchover
 from topologies.plan.stop_order import stop_order
 from topologies.servers.node_connections import Fleet
-from topologies.servers.timeouts import Timeouts
 from topologies.stack.inventory import Access, NodeEntry
 from topologies.testing.failover import failover_problem, why_no_failover
 from topologies.testing.rejoin import reconnections, unanswered_ping
@@ -39,9 +37,6 @@ Targets = Sequence[NodeEntry]
 HEALTHY_SECONDS = 60.0
 START_SECONDS = 1.0
 POLL_SECONDS = 0.02
-PROBE = ("ECHO", "x" * 8192)
-"""A request that exceeds the burst size of a slow link."""
-PROBE_TIMEOUTS = Timeouts(connect_seconds=0.1, command_seconds=0.1)
 
 log = logging.getLogger(__name__)
 
@@ -91,12 +86,12 @@ class ActiveFaults:
 
     def isolate(self, targets: Targets) -> str:
         fault = Partition(self._containers, targets, [self._access.inventory.network.subnet])
-        return self._take_away(fault, partial(self._probe, targets))
+        return self._take_away(fault)
 
     def slow_link(self, targets: Targets, kilobits: int) -> str:
         if not isinstance(kilobits, int) or kilobits < 8:
             raise UsageError(f"kilobits is {kilobits!r}; use a whole number, 8 or more")
-        return self._inject(SlowLink(self._containers, targets, kilobits), partial(self._probe, targets))
+        return self._inject(SlowLink(self._containers, targets, self._access, kilobits))
 
     def restart(self, target: str, key: Key) -> str:
         if self._away:
@@ -177,25 +172,16 @@ class ActiveFaults:
             observation
         )
 
-    def _take_away(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
+    def _take_away(self, fault: Fault) -> str:
         self._away.update(fault.names)
         self._has_lost_primary |= not self._away.isdisjoint(self._serving.primaries.values())
-        return self._inject(fault, provoke)
+        return self._inject(fault)
 
-    def _inject(self, fault: Fault, provoke: Callable[[], None] = lambda: None) -> str:
+    def _inject(self, fault: Fault) -> str:
         self._faults.append(fault)
         fault.prepare()
         done = fault.inject()
-        provoke()
         return f"{done}: {fault.evidence()}"
-
-    def _probe(self, targets: Targets) -> None:
-        """Send traffic to the targets: packet counters prove a network fault, and an idle node sends little.
-
-        The probe is expected to time out.
-        """
-        with Fleet(self._access, targets, timeouts=PROBE_TIMEOUTS) as fleet:
-            fleet.each(lambda link: link.ask(*PROBE))
 
     def _shard_of(self, key: Key) -> int:
         """Refresh roles and slots, and return the shard that holds `key`; without a key, the first one that has slots."""

@@ -112,7 +112,7 @@ FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
     "partition": _partition,
     "flapping": lambda scene, plan, targets: FlappingLink(scene.containers, targets, _other_side(scene, targets), plan.times),
     "loss": lambda scene, plan, targets: PacketLoss(scene.containers, targets, plan.share),
-    "slow-link": lambda scene, plan, targets: SlowLink(scene.containers, targets, plan.kilobits),
+    "slow-link": lambda scene, plan, targets: SlowLink(scene.containers, targets, scene.access, plan.kilobits),
     "slow-consumer": _slow_consumer,
     "power-loss": lambda scene, _plan, targets: PowerLoss(scene.containers, targets),
     "fill-disk": lambda scene, _plan, targets: FillDisk(scene.containers, targets, scene.access),

@@ -6,6 +6,7 @@ rules belong to the namespace: they outlive the helper, and `heal` finds them th
 
 import contextlib
 from collections.abc import Iterable, Sequence
+from ipaddress import ip_network
 from typing import ClassVar, Literal
 
 from docker.errors import APIError
@@ -15,11 +16,17 @@ from topologies.docker.containers.node_containers import TRIES, run_script
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.stack.inventory import NodeEntry
+from topologies.servers.node_connections import Fleet
+from topologies.servers.timeouts import Timeouts
+from topologies.stack.inventory import Access, NodeEntry
 
 CHAIN_IN, CHAIN_OUT = "REDIS-DRILL-IN", "REDIS-DRILL-OUT"
 DEVICE = "eth0"
 FLAP_DOWN_SECONDS, FLAP_UP_SECONDS = 1.0, 1.5
+LARGE_REQUEST = ("ECHO", "x" * 8192)
+"""Its reply exceeds the burst size of a slow link."""
+PROBE_TIMEOUTS = Timeouts(connect_seconds=0.1, command_seconds=0.1)
+PROBE_PACKETS = 20
 Direction = Literal["both", "in", "out"]
 
 CLEAN = f"""
@@ -112,12 +119,21 @@ def apply_script(rules: str) -> str:
     return f"iptables-restore -w --noflush <<'RULES'\n{rules}\nRULES"
 
 
+def probe_script(address: str) -> str:
+    """Shell script that sends a few packets to an address, or to the last one of a subnet.
+
+    A fault must show its effect however little the node sends. A packet that is dropped makes the sender fail, which is ignored.
+    """
+    *_, host = ip_network(address).hosts()
+    return f"bash -c 'for _ in {{1..{PROBE_PACKETS}}}; do echo > /dev/udp/{host}/9; done' 2>/dev/null || true"
+
+
 def flap_script(others: Sequence[str], times: int, down: float = FLAP_DOWN_SECONDS, up: float = FLAP_UP_SECONDS) -> str:
     """Shell script that cuts the link `times` times. It ends with the link up and the counters still there."""
     cut = f"iptables -w -I INPUT -j {CHAIN_IN}; iptables -w -I OUTPUT -j {CHAIN_OUT}"
     restore = f"iptables -w -D INPUT -j {CHAIN_IN}; iptables -w -D OUTPUT -j {CHAIN_OUT}"
     return (
-        f"set -e\n{apply_script(drop_rules(others, 'both'))}\nsleep {down:g}; {restore}\n"
+        f"set -e\n{apply_script(drop_rules(others, 'both'))}\n{probe_script(others[0])}\nsleep {down:g}; {restore}\n"
         f"for turn in $(seq 2 {times}); do sleep {up:g}; {cut}; sleep {down:g}; {restore}; done"
     )
 
@@ -155,12 +171,18 @@ class NetworkFault(Fault):
 class _DroppedPackets(NetworkFault):
     """The evidence are dropped packets. Every node must show some; clients that are cut off may have nothing to send."""
 
+    def _probe(self, node: NodeEntry) -> None:
+        """Make the node send packets that the rules can drop."""
+
     def evidence(self) -> str:
         nodes = {node.name for node in self.containers.inventory.nodes}
 
         def dropped(node: NodeEntry) -> str | None:
             count = int(self.helper(node).read(COUNT_DROPPED) or 0)
-            return f"{node.name} dropped {count} packets" if count or node.name not in nodes else None
+            if count or node.name not in nodes:
+                return f"{node.name} dropped {count} packets"
+            self._probe(node)
+            return None
 
         return self.for_each_target("a dropped packet", dropped)
 
@@ -186,6 +208,9 @@ class Partition(_DroppedPackets):
         self.run_everywhere(apply_script(drop_rules(self._others, self._direction)))
         what = {"both": "cut off from", "in": "receive nothing from", "out": "can send nothing to"}[self._direction]
         return f"{', '.join(self.names)} {what} {len(self._others)} addresses"
+
+    def _probe(self, node: NodeEntry) -> None:
+        self.helper(node).run(probe_script(self._others[0]))
 
 
 class FlappingLink(_DroppedPackets):
@@ -216,14 +241,18 @@ class PacketLoss(_DroppedPackets):
         self.run_everywhere(apply_script(drop_rules((), "both", self._share)))
         return f"{self._share:.0%} of all packets of {', '.join(self.names)} are lost"
 
+    def _probe(self, node: NodeEntry) -> None:
+        self.helper(node).run(probe_script(node.address))
+
 
 class SlowLink(NetworkFault):
     """What the targets send is limited to `kilobits` per second."""
 
     name: ClassVar[str] = "slow-link"
 
-    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], kilobits: int) -> None:
+    def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, kilobits: int) -> None:
         super().__init__(containers, targets)
+        self._access = access
         self._kilobits = kilobits
 
     def inject(self) -> str:
@@ -236,6 +265,14 @@ class SlowLink(NetworkFault):
             if "tbf" not in words or "overlimits" not in words:
                 return None
             count = int(words[words.index("overlimits") + 1])
-            return f"{node.name} was slowed down {count} times" if count else None
+            if count:
+                return f"{node.name} was slowed down {count} times"
+            self._request_large_reply(node)
+            return None
 
         return self.for_each_target("a delayed packet", limited)
+
+    def _request_large_reply(self, node: NodeEntry) -> None:
+        """A light load stays below the limit. The request is expected to time out."""
+        with Fleet(self._access, [node], timeouts=PROBE_TIMEOUTS) as fleet:
+            fleet.each(lambda link: link.ask(*LARGE_REQUEST))
