@@ -23,6 +23,7 @@ from topologies.stack.connection_types import Connection
 from topologies.stack.connection_variables import url_of
 from topologies.stack.find_project import ProjectOptions, find_project
 from topologies.stack.stack import Stack
+from topologies.util.interruption import termination_as_interrupt
 
 log = logging.getLogger(__name__)
 
@@ -97,8 +98,8 @@ class DeployedStack:
     ) -> DrillReport:
         """Break the stack under load, heal it, and write a report. The arguments are the options of `drill run`.
 
-        A missed objective is a result; a drill that cannot start raises ToolkitError. Ctrl-C heals the stack, then raises
-        KeyboardInterrupt. `progress` gets a line for each step.
+        A missed objective is a result; a drill that cannot start raises ToolkitError. Ctrl-C and SIGTERM heal the stack, and
+        then raise KeyboardInterrupt. `progress` gets a line for each step.
         """
         # These are slow to import, and many scripts only need a client.
         from topologies.docker.engine.engine_affinity import on_its_engine  # noqa: PLC0415
@@ -123,7 +124,8 @@ class DeployedStack:
             workloads=chosen,
             notes=notes,
         )
-        journal = run_drills.run_drill(access, request, progress or log.info)
+        with termination_as_interrupt():
+            journal = run_drills.run_drill(access, request, progress or log.info)
         if journal.interrupted:
             raise KeyboardInterrupt
         if drill.changes_logins:

@@ -18,19 +18,20 @@ import pytest
 
 from tests.drills.drilling import DRILL_SECONDS, drill, heal, run_drill
 from tests.live.following import follow
-from tests.live.harness import ROOT, Result, Stack, engine, module_stack
+from tests.live.harness import ROOT, Result, Stack, engine, module_stack, run
 from tests.live.sandboxes import running_stack
 from tests.waiting import wait_until
 from topologies.docker.containers import owned_objects
-from topologies.drills import lock
 from topologies.drills.events import Operation, Start
 from topologies.drills.faults.containers import PURPOSE, StackContainers
 from topologies.drills.faults.network import HAS_RULES
 from topologies.drills.faults.process import signal_server
 from topologies.drills.history import read_history
-from topologies.drills.lock import lock_name
+from topologies.drills.lock import lock_name, mark_unhealed
 from topologies.drills.report import journal as journals
 from topologies.errors import ExitCode, ToolkitError
+from topologies.health.diagnosing.problem_kinds import ProblemKind
+from topologies.health.observing.drill_marks import PURPOSE as MARK
 from topologies.remedies import Remedy
 from topologies.servers.node_connections import Link
 from topologies.stack.inventory import Access
@@ -57,7 +58,7 @@ def stack(standing: Stack, access: Access) -> Iterator[Stack]:
 
 
 def drill_containers(stack: Stack) -> list[str]:
-    return sorted(one.name for purpose in (PURPOSE, lock.PURPOSE) for one in owned_objects.find(engine(), purpose, stack.name))
+    return sorted(one.name for purpose in (PURPOSE, MARK) for one in owned_objects.find(engine(), purpose, stack.name))
 
 
 def writes(access: Access) -> dict[str, int]:
@@ -85,10 +86,16 @@ def refused(stack: Stack, access: Access, report: Path, result: Result, code: Ex
 
 
 @contextmanager
-def running(stack: Stack, name: str, report: Path, stage: str) -> Iterator[tuple[subprocess.Popen[str], Path]]:
+def running(stack: Stack, name: str, report: Path, stage: str, *options: str) -> Iterator[tuple[subprocess.Popen[str], Path]]:
     """A drill in a process of its own that has reached a stage; with what it has told so far."""
+    command = [sys.executable, "scripts/drill.py", "run", name, "--stack", stack.name, "--report", str(report), *options]
+    with at_stage(command, stack, report, stage) as found:
+        yield found
+
+
+@contextmanager
+def at_stage(command: list[str], stack: Stack, report: Path, stage: str) -> Iterator[tuple[subprocess.Popen[str], Path]]:
     told = report.with_name(f"{report.name}.log")
-    command = [sys.executable, "scripts/drill.py", "run", name, "--stack", stack.name, "--report", str(report)]
     with told.open("w") as log:
         process = subprocess.Popen(command, cwd=ROOT, env=stack.env, stdout=log, stderr=log, text=True, start_new_session=True)
     try:
@@ -267,6 +274,52 @@ def test_an_interrupted_drill_heals_before_it_ends(
     assert journals.load(tmp_path).result == "interrupted"
     stack.wait_healthy(access, HEALTHY_SECONDS)
     heal(stack).ok().says("nothing of a drill was left")
+
+
+SCRIPT = """
+import sys
+from topologies import open_stack
+open_stack(sys.argv[1]).drill("hang-primary", report=sys.argv[2], rate=50, progress=lambda line: print(line, flush=True))
+"""
+
+
+def test_a_python_script_heals_after_sigterm_also_if_more_signals_follow(stack: Stack, access: Access, tmp_path: Path) -> None:
+    with at_stage([sys.executable, "-c", SCRIPT, stack.name, str(tmp_path)], stack, tmp_path, "evidence") as (process, told):
+        process.terminate()
+        wait_until("the heal", lambda: "" if "healing after" in told.read_text() else "not yet", 30, poll_seconds=0.005)
+        process.terminate()
+        assert process.wait(90) == -signal.SIGINT, told.read_text()
+    assert journals.load(tmp_path).result == "interrupted"
+    assert all(_answers(Link(access, node)) for node in access.inventory.nodes)
+
+
+def status(stack: Stack, *options: str) -> Result:
+    return run([sys.executable, "-m", "topologies.commands", "status", "--stack", stack.name, *options], stack.env, 60)
+
+
+def follow_status_out_of_the_drill(stack: Stack) -> None:
+    status(stack, "--json").failed(ExitCode.MISSED).says(ProblemKind.ABANDONED_DRILL)
+    follow(Remedy.HEAL_DRILL, status(stack), stack.env).ok()
+    assert ProblemKind.ABANDONED_DRILL not in status(stack, "--json").output
+
+
+def test_status_reports_the_slow_link_of_a_killed_drill_with_a_light_load(stack: Stack, tmp_path: Path) -> None:
+    with running(stack, "slow-link", tmp_path, "evidence", "--rate", "2", "--clients", "2") as (process, _):
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait(30)
+    assert cut_off_still(stack)
+    follow_status_out_of_the_drill(stack)
+
+
+def test_status_reports_a_fault_that_a_living_script_could_not_heal(stack: Stack, access: Access) -> None:
+    mark_unhealed(StackContainers(access.inventory), "slow-link")
+    follow_status_out_of_the_drill(stack)
+
+
+@pytest.mark.parametrize("name", ["lossy-link", "flapping"])
+def test_a_network_fault_is_proven_with_hardly_any_load(stack: Stack, tmp_path: Path, name: str) -> None:
+    result = run_drill(stack, name, tmp_path, "--rate", "2", "--clients", "2")
+    assert journals.load(tmp_path).problems == (), result.told()
 
 
 # ---- nowhere to write --------------------------------------------------------------------------------------------------------

@@ -10,6 +10,7 @@ from topologies.docker.volumes.kept_files import REVIEW_SECONDS, list_kept_files
 from topologies.errors import ToolkitError
 from topologies.health.diagnosing.problems import find_problems
 from topologies.health.gather import gather_node_facts
+from topologies.health.observing.drill_marks import find_drill_marks
 from topologies.health.observing.facts import Facts
 from topologies.health.observing.observation import Observation, observe_fleet
 from topologies.operations.reshard.journal import Journal
@@ -49,13 +50,15 @@ def _with_stopped_move(fleet: Fleet, facts: Facts) -> Facts:
 
 
 def gather_all_facts(fleet: Fleet, access: Access, observation: Observation) -> Facts:
-    """Gather the facts of both sites, and those of slot migrations, kept files, backups and monitoring."""
+    """Gather the facts of both sites, and those of slot migrations, kept files, drills, backups and monitoring."""
     inventory, declared = access.inventory, access.inventory.declared
-    with ThreadPoolExecutor(1) as pool:
+    with ThreadPoolExecutor(2) as pool:
+        drills = pool.submit(find_drill_marks, inventory)
         answering = [node.name for node in observation.answering]
         kept = pool.submit(list_kept_files, inventory, answering, _new_links(fleet, observation))
         facts = _with_stopped_move(fleet, gather_site_facts(fleet, access, observation))
     facts = replace(facts, kept=kept.result().folders, notes=(*facts.notes, *kept.result().warnings))
+    facts = replace(facts, abandoned_drills=drills.result().abandoned, notes=(*facts.notes, *drills.result().notes))
     # These imports are slow, and not every stack needs them.
     if declared.backup.needs_agent:
         from topologies.backup.agent.notes import look_at_backups  # noqa: PLC0415

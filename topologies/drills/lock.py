@@ -3,26 +3,28 @@ once."""
 
 import contextlib
 import getpass
+import logging
 import os
 import socket
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from docker.errors import APIError, NotFound
+from docker.errors import APIError, DockerException, NotFound
 
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, create_container, remove_container
 from topologies.drills.faults.containers import HELPER_IMAGE, StackContainers
-from topologies.errors import Busy, Unreachable
+from topologies.errors import Busy, ToolkitError, Unreachable
+from topologies.health.observing.drill_marks import HOLDER, PURPOSE, UNHEALED
 from topologies.remedies import Remedy
 from topologies.stack.inventory import Access
 from topologies.stack.lock import DRILL
 from topologies.stack.runs import is_alive
 from topologies.stack.stack import locks_of
 
-PURPOSE = "drill-lock"
-HOLDER = "redis-topologies.drill.holder"
 CONFLICT = 409
+
+log = logging.getLogger(__name__)
 
 
 def lock_name(stack: str) -> str:
@@ -54,6 +56,15 @@ def load_lock(containers: StackContainers, drill: str) -> Iterator[None]:
         yield
     finally:
         remove_container(container)
+
+
+def mark_unhealed(containers: StackContainers, fault: str) -> None:
+    """Leave a mark that `status` reports until `drill heal` removes it."""
+    labels = {**owned_objects.labels(PURPOSE, containers.inventory.stack), UNHEALED: fault}
+    try:
+        create_container(containers.client, ContainerDescription(image=HELPER_IMAGE, command=["true"], labels=labels))
+    except (ToolkitError, DockerException, OSError) as error:  # often the reason why the heal has failed
+        log.warning("the unhealed fault %s cannot be marked: %s", fault, error)
 
 
 def _busy(containers: StackContainers) -> Busy:

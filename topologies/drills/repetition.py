@@ -15,12 +15,14 @@ from topologies.drills.faults.fault import Fault
 from topologies.drills.history import HistoryFile
 from topologies.drills.load.load_plan import SlotRanges
 from topologies.drills.load.processes import LoadProcesses
+from topologies.drills.lock import mark_unhealed
 from topologies.errors import ToolkitError
 from topologies.health.observing.data_work import DataWork
 from topologies.operations.switchover import switchover
 from topologies.remedies import Remedy, advised
 from topologies.stack.inventory import Access
 from topologies.stack.stack import origin_of
+from topologies.util.interruption import uninterrupted
 from topologies.util.plural import plural
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
@@ -242,14 +244,20 @@ class RepetitionRun:
         try:
             yield
         except BaseException as error:
-            with contextlib.suppress(OSError):
-                self.history.add(Note(self.load.clock.now(), f"ended early: {error or type(error).__name__}"))
-            self.report_progress(f"  healing after: {error or type(error).__name__}")
+            self._heal_at_last(str(error) or type(error).__name__)
             raise
-        finally:
+        self._heal_at_last(None)
+
+    def _heal_at_last(self, reason: str | None) -> None:
+        with uninterrupted():
+            if reason:
+                with contextlib.suppress(OSError):
+                    self.history.add(Note(self.load.clock.now(), f"ended early: {reason}"))
+                    self.report_progress(f"  healing after: {reason}")
             try:
                 self.fault.heal()
             except ToolkitError as error:
+                mark_unhealed(self.fault.containers, self.fault.name)
                 heal = Remedy.HEAL_DRILL(self.access.inventory.stack)
                 self.problems.append(advised(f"{self.fault.name} could not be healed: ", error, heal).text)
 

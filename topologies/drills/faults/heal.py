@@ -8,6 +8,7 @@ from topologies.drills.faults.network import remove_rules
 from topologies.drills.faults.node_loss import create_missing_nodes
 from topologies.drills.faults.process import ensure_all_running, ensure_running, restart_hung_server, resume_server
 from topologies.drills.steady_state import find_problem, is_worth_waiting
+from topologies.health.observing import drill_marks
 from topologies.health.observing.data_work import DataWork
 from topologies.health.observing.observation import Observation, observe_stack
 from topologies.servers.node_connections import Fleet, title_of
@@ -40,13 +41,7 @@ def heal_stack(access: Access) -> list[str]:
 
 def _heal(access: Access, containers: StackContainers, observation: Observation) -> list[str]:
     inventory = containers.inventory
-    removed = [
-        found
-        for engine in containers.engines
-        for purpose in (PURPOSE, lock.PURPOSE)
-        for found in owned_objects.remove_all(engine, purpose, inventory.stack)
-    ]
-    done = [f"{one.kind} {one.name}: removed" for one in removed]
+    done = _remove_objects(containers, PURPOSE)
     done += [f"{name}: removed" for name in twin.remove_abandoned_twins(inventory.stack)]
     if created := create_missing_nodes(access, containers, inventory.nodes):
         done.append(created)
@@ -65,7 +60,15 @@ def _heal(access: Access, containers: StackContainers, observation: Observation)
 
     for sentences in containers.each([*inventory.nodes, *endpoints_as_nodes(containers)], heal_node):
         done += sentences
-    return done
+    # The marks go last, so that `status` goes on reporting a heal that did not reach its end.
+    return done + _remove_objects(containers, drill_marks.PURPOSE)
+
+
+def _remove_objects(containers: StackContainers, purpose: str) -> list[str]:
+    removed = []
+    for engine in containers.engines:
+        removed += owned_objects.remove_all(engine, purpose, containers.inventory.stack)
+    return [f"{found.kind} {found.name}: removed" for found in removed]
 
 
 def primaries_that_stop(access: Access) -> str | None:

@@ -317,6 +317,12 @@ def _stopped_move(facts: Facts, _problems: Sequence[Problem]) -> Found:
         yield PlainProblem(ProblemKind.INTERRUPTED_RESHARD, (), facts.stopped_move), [resume, abort]
 
 
+def _abandoned_drills(facts: Facts, _problems: Sequence[Problem]) -> Found:
+    heal = Remedy.HEAL_DRILL(facts.stack, when="if that drill has ended")
+    for text in facts.abandoned_drills:
+        yield PlainProblem(ProblemKind.ABANDONED_DRILL, (), text), [heal]
+
+
 def _kept_files(facts: Facts, _problems: Sequence[Problem]) -> Found:
     for kept in (kept for kept in facts.kept if kept.is_undecided):
         advice = Remedy.MERGE_KEPT(facts.stack) if kept.has_data else Remedy.DISCARD_KEPT(facts.stack, kept.name)
@@ -346,6 +352,7 @@ PRECEDENCE = (
     Rule(_rival_primaries, OF_SERVERS, stops_up=True),
     Rule(_write_ban, frozenset({ProblemKind.WRITES_REFUSED})),
     # These explain why a node is silent or loading again and again, which a bare `up` would not end.
+    Rule(_abandoned_drills),
     Rule(crash_causes.oom_kills, OF_SERVERS),
     Rule(crash_causes.crash_loops),
     # Nodes and sites that cannot be reached. Roles, slots and links cannot be judged without them.

@@ -77,6 +77,9 @@ class ProblemKind(StrEnum):
     SERVER_DRIFT = "server_drift"
     CONTAINER_DRIFT = "container_drift"
 
+    # Drills
+    ABANDONED_DRILL = "abandoned_drill"
+
     # Agents
     BACKUP = "backup"
     ALERTS_UNDELIVERED = "alerts_undelivered"

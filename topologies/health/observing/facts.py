@@ -42,6 +42,7 @@ class Facts:
     also about facts that could not be read. Without `judges_roles`, any node may be primary, wherever it runs and the URL leads.
     `stopped_move` describes a move of slots that nobody continues; the parameters that it has changed are still in force.
     `search_blockers` are the cluster ids of failed primaries to which Search still sends its queries.
+    `abandoned_drills` describes the drills that may have left a fault behind.
     """
 
     inventory: Inventory
@@ -56,6 +57,7 @@ class Facts:
     crashes: tuple["Crash", ...] = ()
     may_have_backups: bool = True
     stopped_move: str = ""
+    abandoned_drills: tuple[str, ...] = ()
     kept: tuple["KeptFiles", ...] = ()
     other_site: OtherSite | None = None
     standby_decisions: Mapping[str, str] = field(default_factory=dict)
