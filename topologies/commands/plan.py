@@ -17,6 +17,7 @@ from topologies.plan.memory import too_much_for
 from topologies.plan.nodes import make_plan
 from topologies.plan.text_view import plan_data, plan_view
 from topologies.security.ca_folder import ca_folder, read_ca_folder
+from topologies.spec.app_commands import exposure_notes
 from topologies.spec.engine_candidates import as_new_stack, planning_notes
 from topologies.spec.load import decode, parse_spec, read_text
 
@@ -69,7 +70,7 @@ def main(
     if loaded.spec is None:
         raise InvalidInput(f"{source} is not a valid spec")
     findings = replace(loaded.findings, warnings=(*loaded.findings.warnings, *too_much_for(memory, loaded.spec)))
-    findings = replace(findings, notes=tuple(planning_notes(loaded.spec.engine)))
+    findings = replace(findings, notes=(*planning_notes(loaded.spec.engine), *exposure_notes(loaded.spec.app_commands)))
     plan = make_plan(as_new_stack(loaded.spec), name, addressing_of(loaded.spec, preferred_index(name)))
     if folder := ca_folder(loaded.spec, base):
         findings = replace(findings, notes=(*findings.notes, *read_ca_folder(folder, certified_names(plan)).warnings))
@@ -77,5 +78,7 @@ def main(
         print_json(plan_data(plan, findings))
     else:
         console = make_console()
-        console.print(plan_view(plan, findings, console.width, memory))
+        engine = loaded.spec.engine
+        is_version_assumed = bool(engine.image) and engine.is_version_open
+        console.print(plan_view(plan, findings, console.width, memory, is_version_assumed=is_version_assumed))
     return ExitCode.OK

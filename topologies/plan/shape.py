@@ -4,8 +4,8 @@ from topologies.spec.fields.stack import Spec
 from topologies.util.plural import plural
 
 
-def shape(spec: Spec) -> str:
-    """For example `3 shards, each 1 primary and 1 replica; redis 8.0`."""
+def shape(spec: Spec, engine: str = "") -> str:
+    """For example `3 shards, each 1 primary and 1 replica; redis 8.0`. `engine` replaces the last part."""
     replicas = plural(spec.replica_count, "replica")
     nodes = {
         "standalone": "one node",
@@ -13,4 +13,5 @@ def shape(spec: Spec) -> str:
         "sentinel": f"1 primary and {replicas}, watched by {plural(spec.sentinel_count, 'sentinel')}",
         "cluster": f"{plural(spec.shard_count, 'shard')}, each 1 primary and {replicas}",
     }[spec.topology]
-    return f"{nodes}; {spec.engine.name} {spec.engine.version}"
+    engine = engine or f"{spec.engine.name} {spec.engine.version}"
+    return f"{nodes}; {engine}"

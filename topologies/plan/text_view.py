@@ -80,14 +80,16 @@ def plan_data(plan: Plan, findings: SpecFindings) -> dict[str, Any]:
     }
 
 
-def plan_view(plan: Plan, findings: SpecFindings, width: int, machine_memory_bytes: int | None = None) -> RenderableType:
+def plan_view(
+    plan: Plan, findings: SpecFindings, width: int, machine_memory_bytes: int | None = None, is_version_assumed: bool = False
+) -> RenderableType:
     """The plan for the terminal: a picture, nodes, memory, guarantees, objectives and warnings.
 
     The table leaves out volumes, whose names follow from those of the nodes, when the terminal is narrower than `width`.
     """
     with_volumes = width >= NARROW_TABLE_WIDTH + max(len(node.volume) for node in plan.nodes)
     return Group(
-        _headline(plan),
+        _headline(plan, is_version_assumed),
         Padding(_picture(plan), (1, 0)),
         *((_hosts(plan), Text()) if plan.spec.hosts else ()),
         _nodes(plan, with_volumes),
@@ -99,8 +101,9 @@ def plan_view(plan: Plan, findings: SpecFindings, width: int, machine_memory_byt
     )
 
 
-def _headline(plan: Plan) -> Text:
-    return Text.assemble("Stack ", (plan.stack, "bold"), f", topology {plan.spec.topology}: {shape(plan.spec)}")
+def _headline(plan: Plan, is_version_assumed: bool) -> Text:
+    summary = shape(plan.spec, f"image {plan.image}" if is_version_assumed else "")
+    return Text.assemble("Stack ", (plan.stack, "bold"), f", topology {plan.spec.topology}: {summary}")
 
 
 def _node_line(node: PlannedNode, lead: str = "") -> Text:

@@ -7,6 +7,7 @@ Every user has a generated password. `default` is disabled unless the spec sets 
 from collections.abc import Mapping
 
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, channels_except
+from topologies.spec.app_commands import acl_name
 from topologies.spec.engine_versions import release
 from topologies.spec.fields.stack import Spec
 from topologies.spec.search_module import index_commands
@@ -58,7 +59,8 @@ def data_node_rules(spec: Spec) -> dict[str, str]:
     """Rules by user on data nodes."""
     moves_slots = spec.topology == "cluster" and release(spec.engine.name, spec.engine.version).can("slot_migration_login")
     own = {"replication": f"{REPLICATION} {SLOT_MIGRATION}"} if moves_slots else {}
-    application = [DATA_NODES[APPLICATION_USER], *(f"+{command}" for command in index_commands(spec))]
+    added = [*index_commands(spec), *map(acl_name, spec.app_commands)]
+    application = [DATA_NODES[APPLICATION_USER], *(f"+{command}" for command in added)]
     if spec.topology == "sentinel":
         application.append(NOT_TO_SENTINELS)
     rules = {**DATA_NODES, APPLICATION_USER: " ".join(application), **own, **spec.users}

@@ -458,6 +458,9 @@ class CommonArgs(TypedDict, total=False):
     passwordless_login: bool
     """clients that do not log in get the rights of `app`: every user of the Docker host, and every container in the stack's
     network. It is refused with `hosts`, and with a `network.address` other than loopback"""
+    app_commands: Sequence[str] | str
+    """administrative commands that `app` may also run, for example `[CONFIG GET]` for Spring Session. `plan` says what each
+    one exposes; default: none"""
     labels: Mapping[str, str | bool | int]
     """your own Docker labels for the containers of nodes and endpoints. A change replaces them one at a time"""
     users: Mapping[str, str]

@@ -36,6 +36,8 @@ _PASSWORD_SOURCE = (
     "but must name one place where the password is, because a spec holds no secret",
     "write for example passwords: {app: {file: app.password}}, or {env: NAME} or {config: NAMESPACE:NAME} for a user",
 )
+_OF_COMPOSE_NETWORKS = ("name", "external")
+"""What people write to put a stack into the network of their Compose project."""
 _KEY = "[key]"
 """Last part of an error's location when it is about the name of a field, not its value."""
 _NOT_OURS = "default_factory_not_called"
@@ -94,7 +96,9 @@ def _unknown(location: tuple[int | str, ...]) -> SpecFinding:
     known = names_in(section)
     where = f"a field of {section}" if section else "a field of a spec"
     meant = near(name, known)
-    if meant:
+    if section == "network" and name in _OF_COMPOSE_NETWORKS:
+        remedy = f"a stack has a network of its own; to use it from a Compose project, see {guide('compose')}"
+    elif meant:
         remedy = f"did you mean {meant}?"
     elif elsewhere := [path for path in all_fields() if path.rpartition(".")[2] == name]:
         remedy = f"did you mean {listed(elsewhere)}?"

@@ -1,6 +1,6 @@
 """The keyword arguments of `sandbox`, for type checkers."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Literal, TypedDict
 
 from topologies.spec import arguments
@@ -31,6 +31,7 @@ class SandboxFields(TypedDict, total=False):
     objectives: arguments.ObjectivesArgs
     password_only_login: bool
     passwordless_login: bool
+    app_commands: Sequence[str] | str
     labels: Mapping[str, str]
     users: Mapping[str, str]
     parameters: Mapping[str, bool | int | float | str]

@@ -136,3 +136,17 @@ def test_it_runs_from_any_folder_and_without_docker(tmp_path: Path) -> None:
     answer = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, timeout=30, check=False)
     assert (answer.returncode, answer.stderr) == (ExitCode.OK, "")
     assert "Stack cluster, topology cluster: 3 shards, each 1 primary and 1 replica; redis 8.8" in answer.stdout
+
+
+def test_an_image_is_not_named_by_a_version_that_is_only_assumed(tmp_path, capfd):
+    file = tmp_path / "shop.yaml"
+    file.write_text("topology: standalone\nengine: {image: 'redis:6-alpine'}\n")
+    assert ended(str(file)) == ExitCode.OK
+    assert capfd.readouterr().out.splitlines()[0].rstrip().endswith("redis:6-alpine")
+
+
+def test_a_compose_network_in_a_spec_leads_to_the_compose_page(tmp_path, capfd):
+    file = tmp_path / "shop.yaml"
+    file.write_text("topology: standalone\nnetwork: {name: shop_default}\n")
+    assert ended(str(file)) == ExitCode.INVALID
+    assert "manual compose" in " ".join(capfd.readouterr().err.split())

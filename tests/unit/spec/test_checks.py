@@ -194,7 +194,7 @@ REFUSED: list[tuple[str, dict[str, Any], dict[str, Any], str]] = [
         "standalone",
         {"users": {"app-2": "+get"}},
         {"users": {"app": "+get"}},
-        "users.app is a user that every stack has; choose another name",
+        "users.app is a user that every stack has; choose another name, or give it more rights with app_commands",
     ),
     (
         "standalone",

@@ -55,6 +55,8 @@ def _shortfalls(stack: str, spec: Spec, source: Spec) -> Iterator[str | Message]
         yield f"a slow link could exhaust the source's memory; there, set replication.replica_buffer to {room // MIB // 2}mb"
     if missing := source.users.keys() - spec.users.keys():
         yield f"it lacks the users {', '.join(sorted(missing))}; add them to `users`"
+    if denied := sorted({*source.app_commands} - {*spec.app_commands}):
+        yield f"its applications may not run {', '.join(denied)}; add that to `app_commands`"
     if source.passwordless_login:
         yield "the source has passwordless_login, so it talks to no other site; give its applications a password"
     if source.password_only_login and not spec.password_only_login:

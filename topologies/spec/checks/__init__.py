@@ -22,7 +22,7 @@ from topologies.spec.checks.sentinel import sentinels
 from topologies.spec.checks.shape import applicable_fields, shape, surge
 from topologies.spec.checks.standby import standby
 from topologies.spec.checks.tls import encryption, rotation
-from topologies.spec.checks.users import passwordless_login, passwords, users
+from topologies.spec.checks.users import app_commands, passwordless_login, passwords, users
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import SpecFinding, SpecFindings, refuse
 from topologies.spec.stack_name import STACK_NAME
@@ -52,6 +52,7 @@ CHECKS: tuple[Callable[[Spec], Iterator[SpecFinding]], ...] = (
     standby,
     traps_in_parameters,
     users,
+    app_commands,
     passwords,
     parameters,
     objectives,

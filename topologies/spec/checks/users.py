@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from topologies.spec.acl_syntax import SENTINEL_CHANNEL, Rights, allowed_commands, may_publish, read_rules
+from topologies.spec.app_commands import EXPOSES
 from topologies.spec.field_paths import listed, near
 from topologies.spec.fields.stack import Spec
 from topologies.spec.problems import HIDDEN, NO_VALUE, SpecFinding, refuse, warn
@@ -19,12 +20,23 @@ _FINDS_SHARDS = frozenset({"cluster|slots", "cluster|shards", "cluster|nodes"})
 
 def users(spec: Spec) -> Iterator[SpecFinding]:
     for name, rules in spec.users.items():
-        if name in (APPLICATION_USER, *SERVICE_USERS, DEFAULT_USER):
+        if name == APPLICATION_USER:
+            remedy = "choose another name, or give it more rights with app_commands"
+            yield refuse(f"users.{name}", NO_VALUE, "is a user that every stack has", remedy)
+        elif name in (*SERVICE_USERS, DEFAULT_USER):
             yield refuse(f"users.{name}", NO_VALUE, "is a user that every stack has", "choose another name")
         elif not USER_NAME.fullmatch(name):
             yield refuse("users", name, "which cannot be the name of a user", "use letters, digits, dots and hyphens")
         else:
             yield from _rules(spec, f"users.{name}", rules)
+
+
+def app_commands(spec: Spec) -> Iterator[SpecFinding]:
+    for command in spec.app_commands:
+        if command not in EXPOSES:
+            subcommands = [name for name in EXPOSES if name.startswith(f"{command} ")]
+            remedy = f"use {listed(subcommands or EXPOSES)}; app needs no entry for ordinary commands"
+            yield refuse("app_commands", command, f"which cannot be added to the rights of {APPLICATION_USER}", remedy)
 
 
 def passwords(spec: Spec) -> Iterator[SpecFinding]:

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationInfo, field_validator, model_validator
 
+from topologies.spec.app_commands import typed_name
 from topologies.spec.fields.backup import VOLUME, BackupSettings, RepositoryLocation
 from topologies.spec.fields.endpoint import EndpointSettings
 from topologies.spec.fields.engine import EngineSpec
@@ -41,6 +42,14 @@ MAX_SECONDS = 3600
 def _words_to_bool(value: object) -> object:
     """Accept Redis's own `yes` and `no`, which YAML 1.2 reads as text."""
     return {"yes": True, "no": False}.get(value, value) if isinstance(value, str) else value
+
+
+def _command_list(value: object) -> object:
+    """Accept `config|get` for `CONFIG GET`, and names without a list: `CONFIG GET, FLUSHALL`."""
+    names = value.split(",") if isinstance(value, str) else value
+    if isinstance(names, list | tuple) and all(isinstance(name, str) for name in names):
+        return tuple(sorted({typed_name(name) for name in names}))
+    raise ValueError("is not a list of commands; write for example [CONFIG GET, FLUSHALL]")
 
 
 def _scalar_to_text(value: object) -> object:
@@ -343,6 +352,7 @@ class RestoreFrom(_Model):
     )
 
 
+Commands = Annotated[tuple[str, ...], BeforeValidator(_command_list, json_schema_input_type=list[str] | str)]
 ParameterValue = bool | int | float | str
 
 
@@ -406,6 +416,11 @@ class Spec(_Model):
         False,
         description="clients that do not log in get the rights of `app`: every user of the Docker host, and every container in "
         "the stack's network. It is refused with `hosts`, and with a `network.address` other than loopback",
+    )
+    app_commands: Commands = Field(
+        (),
+        description="administrative commands that `app` may also run, for example `[CONFIG GET]` for Spring Session. `plan` says "
+        "what each one exposes; default: none",
     )
     labels: dict[str, LabelValue] = Field(
         default_factory=dict,
