@@ -183,6 +183,9 @@ def test_a_user_of_a_data_node_can_do_what_it_needs(data_node: Subject, user: st
 def test_a_user_of_a_data_node_cannot_do_what_it_must_not(data_node: Subject, user: str) -> None:
     moves_slots = SLOT_MIGRATION in declared_users(data_node)[user]
     forbidden = [command for command in DATA_MUST_NOT[user] if not (moves_slots and command in FOR_SLOT_MIGRATION)]
+    if user == "app":
+        granted = tuple(f"{name} " for name in data_node.access.inventory.declared.app_commands)
+        forbidden = [command for command in forbidden if not f"{command} ".startswith(granted)]
     allowed = [command for command in forbidden if data_node.may(user, command)]
     assert not allowed, f"{data_node.name} lets {user} run {allowed}"
 
@@ -190,7 +193,7 @@ def test_a_user_of_a_data_node_cannot_do_what_it_must_not(data_node: Subject, us
 @pytest.mark.parametrize(
     ("user", "command"),
     [
-        ("app", "CONFIG GET requirepass"),
+        ("app", "ACL LIST"),
         ("monitor", f"GET {KEY}"),
         ("monitor", "CONFIG GET masterauth"),
         ("replication", f"GET {KEY}"),
