@@ -10,7 +10,6 @@ loaded therefore stays exactly as it is while it is read.
 import contextlib
 import io
 import secrets
-import shlex
 import tarfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -44,6 +43,7 @@ from topologies.docker.containers.container import (
     remove_container,
 )
 from topologies.docker.engine.docker_client import docker_client
+from topologies.docker.images.server_command import server_command
 from topologies.docker.network.remote_engine import is_engine_remote, tunnel
 from topologies.errors import Unreachable
 from topologies.remedies import Remedy
@@ -52,7 +52,6 @@ from topologies.servers.replies import uncovered
 from topologies.servers.server_connection import BinaryConnection
 from topologies.servers.timeouts import Timeouts
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.spec.modules.known import load_arguments
 from topologies.stack.inventory import DEFAULT_DATABASES, TemporaryEngine
 from topologies.stack.runs import is_dead
 from topologies.util.waiting import Deadline
@@ -222,8 +221,8 @@ def _read_settings(container: Container) -> dict[str, str]:
 
 def image_and_command(server: TemporaryEngine | str, settings_file: str) -> tuple[str, str]:
     """The image of an engine, and the shell command that starts its server, with its modules."""
-    image, modules = (server, []) if isinstance(server, str) else (server.image, [*load_arguments(server.modules)])
-    return image, f"exec $(command -v redis-server || command -v valkey-server) {shlex.join([settings_file, *modules])}"
+    image, modules = (server, ()) if isinstance(server, str) else (server.image, server.modules)
+    return image, f"exec {server_command(settings_file, modules=modules)}"
 
 
 def data_settings(server: TemporaryEngine | str) -> dict[str, str]:

@@ -10,6 +10,7 @@ from docker.errors import APIError
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, ContainerFailed, run_container
 from topologies.docker.engine.snap import SNAP_PROBLEM, is_snap
+from topologies.docker.images.server_command import FIND_SERVER
 from topologies.errors import InvalidInput, Unreachable
 from topologies.paths import cache_folder
 from topologies.spec.engine_versions import EngineName, Release, release
@@ -18,7 +19,7 @@ PURPOSE, NO_STACK = "image-question", "-"
 MODULE_FOLDERS = ("/usr/local/lib/redis/modules", "/usr/lib/valkey")
 """The entrypoints of redis and valkey-bundle load every module in these. Nodes do not run an image's entrypoint."""
 QUESTION = f"""
-server=$(command -v redis-server || command -v valkey-server)
+server=$({FIND_SERVER})
 [ -n "$server" ] || {{ echo 'it has neither redis-server nor valkey-server' >&2; exit 1; }}
 answer=$("$server" --version) || exit
 echo "server $answer"

@@ -4,21 +4,22 @@ import contextlib
 import hashlib
 import json
 import logging
-import shlex
 from collections.abc import Sequence
 from typing import Any
 
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, ContainerFailed, run_container
 from topologies.docker.images.image_facts import NO_STACK, PURPOSE
+from topologies.docker.images.server_command import FIND_CLIENT, server_command
 from topologies.paths import cache_folder
-from topologies.spec.modules.known import Uncategorised, load_arguments
+from topologies.spec.modules.known import Uncategorised
 from topologies.util.progress import Report
 
+SOCKET = "/tmp/socket"  # noqa: S108 - inside the container
 QUESTION = """
 cd /tmp
-$(command -v redis-server || command -v valkey-server) --bind 127.0.0.1 --unixsocket /tmp/socket --save '' {arguments} >&2 &
-until $(command -v redis-cli || command -v valkey-cli) -s /tmp/socket -2 --json COMMAND 2>/dev/null; do
+{server} >&2 &
+until $({find_client}) -s {socket} -2 --json COMMAND 2>/dev/null; do
     kill -0 $! || exit 1
     sleep 0.05
 done
@@ -35,7 +36,8 @@ def read_uncategorised(client: Any, image: str, modules: Sequence[str], is_clust
     """
     image_id = client.api.inspect_image(image)["Id"]
     mode = ("--cluster-enabled", "yes" if is_cluster else "no")
-    question = QUESTION.format(arguments=shlex.join((*mode, *load_arguments(modules))))
+    server = server_command("--bind", "127.0.0.1", "--unixsocket", SOCKET, "--save", "", *mode, modules=modules)
+    question = QUESTION.format(server=server, find_client=FIND_CLIENT, socket=SOCKET)
     cached = cache_folder() / "image-facts" / f"commands-{hashlib.sha256(f'{image_id}{question}'.encode()).hexdigest()}"
     with contextlib.suppress(OSError, ValueError):
         return Uncategorised.of(json.loads(cached.read_bytes()))

@@ -31,7 +31,6 @@ POLL_SECONDS = 0.05
 LIMIT_REFUSED = "error setting rlimit"
 READY = {"data": "Ready to accept connections", "sentinel": "Sentinel ID is"}
 FOLDER = "/tmp"  # noqa: S108 - inside the container
-START_SERVER = '"$(command -v redis-server || command -v valkey-server)" trial.conf $modules'
 SCRIPT = 'while [ $# -gt 0 ]; do mkdir -p "${1%/*}" && printf %s "$2" > "$1" || exit; shift 2; done; eval "exec $0"'
 
 
@@ -92,12 +91,11 @@ def _refusal_of(client: docker.DockerClient, plan: Plan, node: PlannedNode, file
 
 
 def trial_description(plan: Plan, script: str, arguments: Sequence[str], mounts: Sequence[Mount] = ()) -> ContainerDescription:
-    """A container without network, limited like a node. The script runs in FOLDER, and may use START_SERVER."""
+    """A container without network, limited like a node. The script runs in FOLDER."""
     return ContainerDescription(
         image=plan.image,
         command=["sh", "-c", f"cd {FOLDER} || exit; {script}", *arguments],
         labels=owned_objects.labels(PARAMETER_TRIAL, plan.stack),
-        environment={"modules": " ".join(f"--loadmodule {module}" for module in plan.spec.engine.modules or ())},
         user=plan.user,
         mounts=mounts,
         memory_mib=-(-plan.data_nodes[0].memory_limit_bytes // MIB),

@@ -12,12 +12,13 @@ from requests.exceptions import RequestException
 from topologies.docker.containers.container import Mount, temporary_container
 from topologies.docker.containers.node_containers import relevant_lines
 from topologies.docker.engine.engine_state import EngineState, FoundVolume
+from topologies.docker.images.server_command import FIND_CLIENT, server_command
 from topologies.docker.volumes.volume_files import any_image, read_files
 from topologies.plan.config_files import as_file
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.plan.redis_conf_parameters import data_node_parameters
 from topologies.provision.preflight.conflicts import of_more_databases
-from topologies.provision.preflight.parameter_trial import FOLDER, START_SERVER, trial_description
+from topologies.provision.preflight.parameter_trial import FOLDER, trial_description
 from topologies.remedies import Message, advised
 from topologies.servers.capacity import TOLERANCE, consent_to_evict, evictable_limit
 from topologies.stack.consent import has_consent
@@ -37,8 +38,8 @@ if [ "$1" != no ] && [ -e "/stored/$manifest" ]; then
 elif [ -e /stored/dump.rdb ]; then
     ln -s /stored/dump.rdb dump.rdb
 fi
-{START_SERVER} >&2 &
-client=$(command -v redis-cli || command -v valkey-cli)
+eval "$2 >&2 &"
+client=$({FIND_CLIENT})
 before='' still=0
 while now=$(timeout 600 "$client" INFO persistence 2>/dev/null | grep -E '^loading(_loaded_bytes)?:' || :); do
     case $now in loading:0*) break ;; "$before") still=$((still + 1)) ;; *) before=$now still=0 ;; esac
@@ -48,7 +49,10 @@ while now=$(timeout 600 "$client" INFO persistence 2>/dev/null | grep -E '^loadi
 done
 "$client" INFO memory | sed -n 's/^used_memory://p'
 """
-"""Prints the bytes that the data in /stored takes. $0 is the configuration, $1 the `appendonly` of the node's last run."""
+"""Prints the bytes that the data in /stored takes.
+
+$0 is the configuration, $1 the `appendonly` of the node's last run, and $2 the command that starts the server.
+"""
 TRIAL_PARAMETERS = {"maxmemory": "0", "appendonly": "no", "save": "", "auto-aof-rewrite-percentage": "0", "dir": FOLDER}
 
 
@@ -132,7 +136,8 @@ def _memory_problem(
 
 def _load(client: docker.DockerClient, plan: Plan, node: PlannedNode, last: LastRun) -> int | str:
     """Measure a node's data in a temporary server. Returns bytes, capped at the container limit, or an error message."""
-    arguments = [as_file(data_node_parameters(plan.spec) | TRIAL_PARAMETERS), last.append_only]
+    server = server_command("trial.conf", modules=plan.spec.engine.modules or ())
+    arguments = [as_file(data_node_parameters(plan.spec) | TRIAL_PARAMETERS), last.append_only, server]
     with temporary_container(
         client, trial_description(plan, LOAD_SCRIPT, arguments, [Mount(node.volume, "/stored")])
     ) as container:
