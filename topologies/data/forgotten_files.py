@@ -103,6 +103,6 @@ def _helper(inventory: Inventory, client: Any, volume: str, script: str, writes:
         command=["sh", "-c", script],
         labels=owned_objects.labels(VOLUME_WRITER if writes else VOLUME_READER, inventory.stack),
         user=ROOT,
-        capabilities=["DAC_OVERRIDE"],
+        capabilities=["DAC_OVERRIDE", "FOWNER"],  # /data is sticky in Valkey's images
         mounts=[Mount(volume, DATA, writable=writes)],
     )

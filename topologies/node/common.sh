@@ -16,6 +16,11 @@ server_binary() { command -v redis-server || command -v valkey-server || die "th
 
 client_binary() { command -v redis-cli || command -v valkey-cli || die "the image has neither redis-cli nor valkey-cli"; }
 
+# A new volume gets the mode of the image's /data, which is 1777 in Valkey's. With data.folder, all users of the host reach it.
+restrict_data_folder() {
+    case $(stat -c %A "$DATA") in d????-?---) ;; *) chmod a-t,g-w,o-rwx "$DATA" ;; esac
+}
+
 alive() { kill -0 "$server" 2>/dev/null; }
 
 # The process ids of the server and of its forked children.

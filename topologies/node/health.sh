@@ -23,6 +23,8 @@ if [ "${CORE_DUMPS:-}" != yes ]; then
     for pid in $(server_processes); do echo 0 2>/dev/null > "/proc/$pid/coredump_filter"; done
 fi
 
+restrict_data_folder 2>/dev/null # the start has logged why it fails
+
 ! is_forgotten || { echo "the stack has forgotten this host" && exit 1; }
 answer=$(ask monitor 127.0.0.1 "$PORT" PING)
 case $answer in

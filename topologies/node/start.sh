@@ -66,6 +66,7 @@ after_crash() {
 
 [ -w "$DATA" ] || die "the data volume $DATA is not writable for user $(id -u); the image must own $DATA as the user that runs the server"
 umask 077
+restrict_data_folder
 mkdir -p "$RUN" || die "cannot create $RUN"
 limit_core_dumps
 stay_down_if_forgotten

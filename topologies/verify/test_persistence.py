@@ -1,5 +1,7 @@
 """Persistence"""
 
+import stat
+
 from topologies.verify.subject import Subject
 
 
@@ -48,6 +50,13 @@ def test_nobody_but_the_server_can_read_the_data(node: Subject) -> None:
     others = node.shell("for file in /data/*.conf /data/*.rdb; do [ ! -f $file ] || stat -c '%a %n' $file; done").splitlines()
     open_files = [line for line in others if not line.split()[0].endswith("0")]
     assert not open_files, f"others can read {open_files}"
+
+
+def test_no_other_user_of_the_host_can_write_to_the_data_folder(data_node: Subject) -> None:
+    folder = data_node.access.inventory.declared.data.folder  # Docker's own volumes are out of their reach
+    mode = int(data_node.shell("stat -c %a /data"), 8)
+    is_open = folder is not None and mode & stat.S_IWOTH
+    assert not is_open, f"everybody can write to {folder}/{data_node.entry.volume}; give it to the server's user, with mode 750"
 
 
 def test_the_volume_says_what_it_belongs_to(data_node: Subject) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Collection
 
 from docker.errors import DockerException
 
+from topologies.backup.docker_objects import FOREIGN_FILE_CAPABILITIES
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ROOT, ContainerDescription, ContainerFailed, Mount, run_container
 from topologies.docker.containers.node_containers import DATA, Containers
@@ -57,7 +58,7 @@ def set_files_aside(containers: Containers, nodes: Collection[NodeEntry], backup
             labels=owned_objects.labels(PURPOSE, inventory.stack),
             environment={"BACKUP": backup},
             user=ROOT,
-            capabilities=["CHOWN", "DAC_OVERRIDE"],
+            capabilities=FOREIGN_FILE_CAPABILITIES,
             mounts=[Mount(node.volume, DATA, writable=True)],
         )
         try:
