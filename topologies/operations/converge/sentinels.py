@@ -7,7 +7,6 @@ it reads the list of replicas at once then, and later only every 10 s.
 from topologies.health.diagnosing.replication_problems import sentinel_view_problems, stale_voters
 from topologies.health.observing.observation import NodeState, Observation, SentinelView
 from topologies.operations.converge.actions import Action, Addresses, Decision, Overdue, PasswordOf, Wait, Word, decision
-from topologies.servers.replies import SentinelEntry
 from topologies.stack.inventory import Inventory, NodeEntry, SentinelSettings
 
 PARALLEL_SYNCS = 1
@@ -17,6 +16,9 @@ FOLLOW_SECONDS = 15.0
 
 BLIND_SECONDS = 5.0
 """Within this time and down-after every sentinel notices that a primary answers again."""
+
+VOTE_SECONDS = 5.0
+"""Within this time a sentinel drops stale votes (topologies/node/stale_votes.sh), unless it ignores that script's hellos."""
 
 
 def decide_sentinels(
@@ -51,9 +53,10 @@ def decide_sentinels(
             waiting = _wait_to_see_primary(state.name, view, settings, observation.of(primary))
             waits += waiting
             actions += _restore_settings(state.name, view, settings, any(wait.key in overdue for wait in waiting))
-            actions += [_clear_vote(state.name, peer, settings.service) for peer in stale_voters(view, inventory)]
+            if stale_voters(view, inventory):
+                waits.append(_wait_to_drop_votes(state.name))
     if not actions:
-        actions += _forget(states, inventory, gone)
+        actions += _reset_one(states, inventory, overdue, gone)
     for state in states:
         problems = list(sentinel_view_problems(state.name, state.sentinel, inventory, (primary,))) if state.sentinel else []
         if problems:
@@ -89,14 +92,6 @@ def _restore_settings(name: str, view: SentinelView, settings: SentinelSettings,
     return [Action(name, (_set(settings),), text, again_after_seconds=60)] if is_overdue else []
 
 
-def _clear_vote(name: str, peer: SentinelEntry, service: str) -> Action:
-    """Make a sentinel create its entry for a peer anew; topologies/node/stale_votes.sh explains how."""
-    own_id = peer.fields["runid"]
-    hellos = (f"{peer.address},{peer.port},{sender},0,{service},127.0.0.1,1,0" for sender in (f"renewed-{own_id[8:]}", own_id))
-    commands = tuple(("PUBLISH", "__sentinel__:hello", hello) for hello in hellos)
-    return Action(name, commands, f"{name} drops a vote of {peer.address} from an earlier outage")
-
-
 def _declared(settings: SentinelSettings) -> dict[str, int]:
     return {
         "quorum": settings.quorum,
@@ -128,17 +123,27 @@ def _stop_other_services(name: str, view: SentinelView) -> list[Action]:
     ]
 
 
-def _forget(states: list[NodeState], inventory: Inventory, gone: Addresses) -> list[Action]:
-    """Reset a sentinel that lists nodes which have left, because they count in its majorities: one sentinel at a time."""
+def _wait_to_drop_votes(name: str) -> Wait:
+    return Wait(f"{name} drops votes", f"{name} to drop the votes of an earlier outage", VOTE_SECONDS)
+
+
+def _reset_one(states: list[NodeState], inventory: Inventory, overdue: Overdue, gone: Addresses) -> list[Action]:
+    """Reset a sentinel that counts nodes which have left, or stale votes.
+
+    It knows no other node until it finds them again, so all other sentinels must see the whole stack.
+    """
     if inventory.sentinel is None:
         return []
-    former = {state.name: _former(state.name, state.sentinel, inventory, gone) for state in states if state.sentinel}
-    for state in states:
-        if former.get(state.name) and all(
-            _is_complete(other.sentinel, inventory) for other in states if other is not state and other.sentinel
-        ):
-            text = f"{state.name} forgets {', '.join(former[state.name])}, which left the stack"
-            return [Action(state.name, (("SENTINEL", "RESET", inventory.sentinel.service),), text)]
+    views = {state.name: state.sentinel for state in states if state.sentinel}
+    for name, view in views.items():
+        if former := _former(name, view, inventory, gone):
+            text = f"{name} forgets {', '.join(former)}, which left the stack"
+        elif stale_voters(view, inventory) and _wait_to_drop_votes(name).key in overdue:
+            text = f"{name} is reset, because it keeps the votes of an earlier outage"
+        else:
+            continue
+        if all(_is_complete(views[other], inventory) for other in views if other != name):
+            return [Action(name, (("SENTINEL", "RESET", inventory.sentinel.service),), text)]
     return []
 
 

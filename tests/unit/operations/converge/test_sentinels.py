@@ -118,6 +118,20 @@ def test_a_sentinel_forgets_the_predecessor_that_it_has_heard_at_its_own_address
     assert sent(step(states)) == {own.name: ["SENTINEL RESET main"]}
 
 
+def test_stale_votes_get_time_to_be_dropped_before_one_sentinel_at_a_time_is_reset() -> None:
+    valkey = inventory_of("sentinel", engine={"name": "valkey", "version": "9.1"})
+    states = watched(valkey)
+    for name in ("sentinel-2", "sentinel-3"):
+        view = states[name].sentinel
+        peers = tuple(replace(peer, flags=peer.flags | {"master_down"}) for peer in view.peers)
+        states[name] = NodeState(name, sentinel=replace(view, peers=peers))
+    observation = observed(valkey, states)
+    at_first = decide_sentinels(observation, valkey, "node-1")
+    assert at_first.actions == ()
+    overdue = frozenset(wait.key for wait in at_first.waits if wait.patience_seconds)
+    assert sent(decide_sentinels(observation, valkey, "node-1", overdue)) == {"sentinel-2": ["SENTINEL RESET main"]}
+
+
 def test_no_sentinel_is_reset_while_another_misses_somebody() -> None:
     states = with_dead_peer(watched(SENTINEL), "sentinel-1")
     states["sentinel-2"] = sentinel(SENTINEL, "sentinel-2", down=("node-3",))
