@@ -87,7 +87,7 @@ def restore(
         extracted_moment(backups_of(stack), second, say, owner) as (plan, contents),
     ):
         say(f"{utc_time(second)}: {', '.join(f'shard {node.shard} from {node.node}' for node in plan.nodes)}")
-        done = copy_into_closed_stack(target, contents, replace, f"{MOMENT}{second}", say, watch)
+        done = copy_into_closed_stack(target, contents, replace, f"{MOMENT}{second}", say=say, watch=watch)
     if as_json:
         sources = {str(node.shard): node.node for node in plan.nodes}
         print_json({"at": second, "skew_seconds": plan.skew_seconds, "sources": sources, **as_data(done)})

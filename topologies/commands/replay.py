@@ -59,7 +59,7 @@ def main(
     with telling() as (say, watch):
         for snapshot in snapshots:
             require_current(snapshot, access.inventory, say)
-        done = copy_into_closed_stack(access, snapshots, replace, name_of(snapshots), say, watch)
+        done = copy_into_closed_stack(access, snapshots, replace, name_of(snapshots), say=say, watch=watch)
     if as_json:
         print_json(as_data(done))
     else:

@@ -16,10 +16,11 @@ from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.catalogue import LATEST
 from topologies.backup.repository.manifest import Manifest, gaps
-from topologies.backup.restore.by_files import FileRestoreResult, Proof, choose_backup
+from topologies.backup.restore.by_files import FileRestoreResult, choose_backup
 from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.digest_check import not_compared
 from topologies.backup.restore.into_running_stack import abandon, restore
+from topologies.backup.restore.options import Proof, RestoreOptions
 from topologies.backup.restore.rebuild_lost_nodes import prepare_blank_nodes, rebuild
 from topologies.backup.restore.shard_count import bring_up, is_new, require_shards, spec_of
 from topologies.backup.stack_backups import StackBackups
@@ -80,10 +81,18 @@ def main(
 ) -> None:
     """Bring the data of a backup into a running stack: by files where its shape is the same, else key by key."""
     given = {
-        "--backup": backup != LATEST, "--at": at, "--into": to, "--accept-loss": replace, "--rebuild": rebuild_first,
-        "--shard": shard, "--shards": shards, "--open-early": open_early, "--compare-digest": compare_digest,
-        "--abandon": give_up, "--owner": owner is not None,
-    }  # fmt: skip
+        "--backup": backup != LATEST,
+        "--at": at,
+        "--into": to,
+        "--accept-loss": replace,
+        "--rebuild": rebuild_first,
+        "--shard": shard,
+        "--shards": shards,
+        "--open-early": open_early,
+        "--compare-digest": compare_digest,
+        "--abandon": give_up,
+        "--owner": owner is not None,
+    }
     _refuse_combinations({option for option, value in given.items() if value})
     is_made = shards is not None and to is not None and at is None and is_new(stack.project, to)
     receiver = stack.project.stack(to) if to else stack
@@ -114,7 +123,8 @@ def main(
             former = [one.slots for one in manifest.shards]
             (rebuild if rebuild_first else prepare_blank_nodes)(target, manifest.id, report, former)
             target = current_access(receiver) if rebuild_first else target
-            done = restore(backups, target, manifest, replace, report, proof, shard, job=job)
+            options = RestoreOptions(replace=replace, proof=proof, shard=shard, job=job)
+            done = restore(backups, target, manifest, report, options=options)
         await_standby_after_restore(target, report)
         _print_result(done, target, manifest, as_json)
 
@@ -195,9 +205,10 @@ def _restore_into_new(backups: StackBackups, backup: str, shards: int, to: SpecS
 def steps(done: FileRestoreResult | CopyResult) -> dict[str, float]:
     """When each step was over, in seconds since the beginning of the restore."""
     found: dict[str, float | None] = {
-        "loaded": done.loaded_seconds, "redundant": done.redundant_seconds,
+        "loaded": done.loaded_seconds,
+        "redundant": done.redundant_seconds,
         "verified": done.verified_seconds if done.comparison else None,
-    }  # fmt: skip
+    }
     if isinstance(done, CopyResult):
         found |= {"copied": done.streamed_seconds}
     else:

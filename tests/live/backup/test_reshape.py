@@ -14,6 +14,7 @@ from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_copy import restore_by_copy
 from topologies.backup.restore.by_files import restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit
+from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import compare
 from topologies.data.stack_digest import digest_stack
@@ -42,11 +43,11 @@ def test_a_cluster_becomes_a_standalone_server(tmp_path_factory: pytest.TempPath
             said: list[str] = []
             mine = fill(access, "mine", 10)
             with pytest.raises(FilesDoNotFit):
-                restore_by_files(backups, access, manifest, replace=True)
+                restore_by_files(backups, access, manifest, said.append, options=RestoreOptions(replace=True))
             with pytest.raises(UsageError, match="--accept-loss gives them up"):
-                restore_by_copy(backups, access, manifest, False, said.append)
+                restore_by_copy(backups, access, manifest, said.append, options=RestoreOptions())
             assert lost(access, mine) == []
-            restore_by_copy(backups, access, manifest, True, said.append)
+            restore_by_copy(backups, access, manifest, said.append, options=RestoreOptions(replace=True))
             assert any("closing the stack" in str(event) for event in said)
             assert lost(access, ledger) == []
             found = digest_stack(access, expected.total.boundaries_ms)

@@ -15,6 +15,7 @@ from topologies.backup.job.protocol import Create, Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.by_files import OPEN, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
+from topologies.backup.restore.options import RestoreOptions
 from topologies.docker.containers.node_containers import Containers
 from topologies.health.observing.observation import observe_stack
 from topologies.plan.nodes import CLIENT_IMAGE
@@ -138,5 +139,6 @@ def test_an_empty_replica_does_not_take_over_from_a_primary_that_is_open_already
             finally:
                 primary.unpause()
 
-        assert restore_by_files(backups, access, run_job(backups, Show("latest")), True, freeze_primary).by_files
+        manifest = run_job(backups, Show("latest"))
+        assert restore_by_files(backups, access, manifest, freeze_primary, options=RestoreOptions(replace=True)).by_files
         assert (len(ledger.acknowledged), lost(access, ledger)) == (100, [])

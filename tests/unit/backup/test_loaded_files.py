@@ -5,9 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.unit.backup.test_restore_files import WANTED, repository, targets  # noqa: F401
+from tests.unit.backup.test_restore_files import WANTED, fetch_all, run_exchange, targets  # noqa: F401
+from topologies.backup.job.protocol import Exchange
 from topologies.backup.restore.by_files import is_safe_without_replicas
-from topologies.backup.restore.exchange_files import fetch, stamp_command, swap
+from topologies.backup.restore.exchange_files import stamp_command
 from topologies.backup.restore.loaded_files import LoadedNode, doubt
 from topologies.data.digest import NEVER, Digest, Part
 
@@ -49,9 +50,8 @@ def test_another_file_and_keys_of_modules_prove_nothing():
 
 
 @pytest.mark.parametrize("aof", [True, False])
-def test_a_node_finds_the_stamp_of_its_checked_file_and_not_that_of_an_equal_one(repository, targets, aof):  # noqa: F811
-    stamps = fetch(repository, WANTED, aof, lambda _: None, lambda _: None, targets)
-    swap(list(stamps), [], "nightly", targets)
+def test_a_node_finds_the_stamp_of_its_checked_file_and_not_that_of_an_equal_one(targets, aof):  # noqa: F811
+    stamps = run_exchange(Exchange("nightly", WANTED, [], aof), fetch_all, targets)
     seen = subprocess.run(["sh", "-c", stamp_command(str(targets / "node-1"), aof)], capture_output=True, text=True, check=True)
     assert stamps["node-1"] == seen.stdout.strip() != stamps["node-2"]
 

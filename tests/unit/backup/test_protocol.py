@@ -74,6 +74,17 @@ def test_a_prepared_job_is_not_continued_when_the_caller_fails(job, monkeypatch)
     assert len(sent) == 1, "only the request"
 
 
+@pytest.mark.usefixtures("job")
+def test_chunks_arrive_byte_for_byte_between_other_messages(monkeypatch):
+    chunks = [protocol.Chunk("node-1", bytes(range(256)) + encode(protocol.Done(None))), protocol.Chunk("node-2", b"\n")]
+    output = b"".join(map(encode, [chunks[0], protocol.Heartbeat(), chunks[1], protocol.Done(None)]))
+    program = f"import sys; [input() for _ in range(3)]; sys.stdout.buffer.write({output!r})"
+    monkeypatch.setattr(run_job, "run_command", lambda _: [sys.executable, "-c", program])
+    received = []
+    run_job.run_job(BACKUPS, protocol.Send("20260101", []), on_chunk=received.append)
+    assert received == chunks
+
+
 def test_the_error_of_a_job_keeps_its_exit_code(job):
     job(protocol.Failed("another job is at work", ExitCode.BUSY))
     with pytest.raises(run_job.JobFailed, match="another job") as raised:

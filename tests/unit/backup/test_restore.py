@@ -3,28 +3,27 @@
 import dataclasses
 import hashlib
 import os
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, cast
+from unittest.mock import MagicMock
 
 import pytest
 
 from tests.unit.backup.test_backup_parts import CLUSTER_SLOTS, inventory, manifest, node, record
+from tests.unit.backup.test_restore_files import run_exchange
 from tests.unit.observations import formed, grouped, identifier, silent, with_line
 from tests.unit.observations import observed as live
-from topologies.backup.job import main as container_job
-from topologies.backup.job.job_context import JobContext
-from topologies.backup.job.protocol import Exchange, JobSetup
-from topologies.backup.repository.home import BackupHome
+from topologies.backup.job.protocol import Chunk, Exchange, WantedFile
 from topologies.backup.repository.manifest import Manifest
-from topologies.backup.repository.restic import Repository
 from topologies.backup.restore import by_files as restore_module
 from topologies.backup.restore import exchange_files as fetch_module
 from topologies.backup.restore import prepare_nodes
-from topologies.backup.restore.by_files import _choose_files, _require_unchanged, not_serving, restore_by_files
+from topologies.backup.restore.by_files import _choose_files, not_serving, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, assign_files, engine_problem, require_capacity, require_no_data
-from topologies.backup.restore.exchange_files import WantedFile, fetch, swap
+from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.stack_backups import StackBackups
 from topologies.errors import CheckFailed, HoldsData, Unreachable, UsageError
 from topologies.health.observing.observation import ClusterView, NodeState, Observation
@@ -159,17 +158,6 @@ def test_functions_are_data_too() -> None:
         require_no_data(holding(keys=3), shop.data_nodes)
 
 
-class Stored:
-    """A repository that holds texts."""
-
-    def __init__(self, files: dict[str, bytes]) -> None:
-        self.files = files
-
-    def read(self, _snapshot: str, name: str) -> Iterator[bytes]:
-        for at in range(0, len(self.files[name]), 3):
-            yield self.files[name][at : at + 3]
-
-
 @pytest.fixture
 def volumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """The volumes of a primary and a replica that hold old data and know their roles."""
@@ -183,11 +171,14 @@ def volumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path
 
 
-def bring(volumes: Path, stored: bytes, promised: bytes, aof: bool = True) -> None:
+def bring(volumes: Path, stored: bytes, promised: bytes, aof: bool = True, when_prepared: Any = None) -> None:
+    def fetch(write: Any) -> None:
+        for at in range(0, len(stored), 3):
+            write(Chunk("one", stored[at : at + 3]))
+
     wanted = [WantedFile("one", "snap", "shard-1.rdb", len(promised), hashlib.sha256(promised).hexdigest())]
-    repository = cast(Repository, Stored({"shard-1.rdb": stored}))
-    fetch(repository, wanted, aof, lambda _: None, lambda _: None, volumes)
-    swap(["one"], ["two"], "20260101", volumes)
+    caller = MagicMock(await_go_on=MagicMock(side_effect=when_prepared))
+    run_exchange(Exchange("20260101", wanted, ["two"], aof), fetch, volumes, caller)
 
 
 def test_an_rdb_becomes_the_base_of_an_append_only_file(volumes: Path) -> None:
@@ -252,47 +243,38 @@ def test_what_a_killed_exchange_set_aside_does_not_stop_the_next_one(volumes: Pa
 
 def test_nothing_is_exchanged_when_what_was_fetched_is_gone(volumes: Path) -> None:
     with pytest.raises(CheckFailed, match="fetched for one are gone"):
-        swap(["one"], ["two"], "20260101", volumes)
+        bring(volumes, b"data", b"data", when_prepared=lambda: shutil.rmtree(volumes / "one" / "restore.part"))
     assert (volumes / "two" / "dump.rdb").read_text() == "old"
     assert not list(volumes.glob("*/fenced"))
 
 
-def test_what_is_fetched_and_not_wanted_any_more_is_removed(volumes: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    class Interrupted:
-        def wait(self) -> None:
-            assert list(volumes.glob("*/restore.part"))
-            raise KeyboardInterrupt
+def test_what_is_fetched_and_not_wanted_any_more_is_removed(volumes: Path) -> None:
+    def interrupt() -> None:
+        assert list(volumes.glob("*/restore.part"))
+        raise KeyboardInterrupt
 
-    data = b"REDIS data"
-    monkeypatch.setattr(container_job, "_CONFIRMED", Interrupted())
-    monkeypatch.setattr(fetch_module.fetch, "__defaults__", (volumes,))
-    monkeypatch.setattr(fetch_module.discard, "__defaults__", (volumes,))
-    wanted = WantedFile("one", "snap", "shard-1.rdb", len(data), hashlib.sha256(data).hexdigest())
-    session = JobContext(JobSetup(stack="shop", settings=BackupSettings()), BackupHome(volumes / "home"), lambda _: None)
-    session.home.store_secret("password", "the password")
-    session.repository = cast(Repository, Stored({"shard-1.rdb": data}))
     with pytest.raises(KeyboardInterrupt):
-        container_job.do_exchange(session, Exchange("20260101", [wanted], [], aof=True))
+        bring(volumes, b"data", b"data", when_prepared=interrupt)
     assert not list(volumes.glob("*/restore.part"))
     assert (volumes / "one" / "dump.rdb").read_text() == "old"
+
+
+def restore_until_the_kill(monkeypatch: pytest.MonkeyPatch, source: Manifest, shop: Any, seen: list[Observation], **options: Any):
+    """Run a restore that sees the stack before and after the files came. Raises InterruptedError when it kills the nodes."""
+    before, after = seen
+    monkeypatch.setattr(restore_module.Containers, "kill", MagicMock(side_effect=InterruptedError))
+    monkeypatch.setattr(restore_module, "start_nodes", lambda *_, **__: before)
+    monkeypatch.setattr(restore_module, "_read_capacities", lambda _, nodes: {node.name: ROOMY for node in nodes})
+    monkeypatch.setattr(restore_module, "close_for_restore", lambda *arguments: arguments[-1]())
+    monkeypatch.setattr(restore_module, "observe_stack", lambda _: after)
+    monkeypatch.setattr(restore_module, "run_job", lambda *_, on_prepared, **__: on_prepared())
+    access = Access(inventory=shop, credentials=Credentials.of({}))
+    restore_by_files(StackBackups("shop", BackupSettings()), access, source, print, options=RestoreOptions(**options))
 
 
 def test_what_applications_wrote_while_the_files_came_is_not_replaced_unless_it_was_given_up(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    killed: list[Any] = []
-
-    class Containers:
-        def __init__(self, _: Any) -> None:
-            pass
-
-        def kill(self, nodes: Any) -> None:
-            killed.append(nodes)
-            raise CheckFailed("far enough")
-
-        def run(self, *_: Any) -> str:
-            return ""
-
     shop = inventory("standalone")
     state = observed(shop, {}).nodes[0]
     assert state.info is not None
@@ -301,36 +283,27 @@ def test_what_applications_wrote_while_the_files_came_is_not_replaced_unless_it_
         info = dataclasses.replace(cast(Any, state.info), keys=keys)
         return Observation(shop.stack, shop.topology, 0.0, 0.0, (NodeState(state.name, info=info),))
 
-    monkeypatch.setattr(restore_module, "Containers", Containers)
-    monkeypatch.setattr(restore_module, "start_nodes", lambda *_: holding(0))
-    monkeypatch.setattr(restore_module, "_read_capacities", lambda *_: {state.name: ROOMY})
-    monkeypatch.setattr(restore_module, "close_for_backup", lambda *arguments: arguments[-1]())
-    monkeypatch.setattr(restore_module, "observe_stack", lambda _: holding(3))
-    monkeypatch.setattr(restore_module, "run_job", lambda *_, on_prepared, **__: on_prepared())
-    access = Access(inventory=shop, credentials=Credentials.of({}))
     one = manifest((record(1),), topology="standalone", shard_count=1)
     with pytest.raises(CheckFailed, match="holds 3 keys"):
-        restore_by_files(StackBackups("shop", BackupSettings()), access, one, replace=False)
-    assert killed == []
-    with pytest.raises(CheckFailed, match="far enough"):
-        restore_by_files(StackBackups("shop", BackupSettings()), access, one, replace=True)
+        restore_until_the_kill(monkeypatch, one, shop, [holding(0), holding(3)])
+    with pytest.raises(InterruptedError):
+        restore_until_the_kill(monkeypatch, one, shop, [holding(0), holding(3)], replace=True)
 
 
 def test_files_are_not_exchanged_below_a_primary_that_was_promoted_while_they_came(monkeypatch: pytest.MonkeyPatch) -> None:
     shop = inventory("cluster", replicas=1)
-    access = Access(inventory=shop, credentials=Credentials.of({}))
     slots = dict(zip(("node-1-1", "node-2-1", "node-3-1"), CLUSTER_SLOTS, strict=True))
     before = observed(shop, slots)
-    files = assign_files(manifest(WHOLE), before, shop)
-    monkeypatch.setattr(restore_module, "observe_stack", lambda _: before)
-    _require_unchanged(access, manifest(WHOLE), None, files, given_up=True)
+    with pytest.raises(InterruptedError):
+        restore_until_the_kill(monkeypatch, manifest(WHOLE), shop, [before, before], replace=True)
 
     states = {node.name: node for node in before.nodes}
     swapped = {"node-1-1": states["node-1-2"], "node-1-2": states["node-1-1"]}
     nodes = tuple(dataclasses.replace(swapped.get(name, state), name=name) for name, state in states.items())
-    monkeypatch.setattr(restore_module, "observe_stack", lambda _: dataclasses.replace(before, nodes=nodes))
     with pytest.raises(CheckFailed, match=r"node-1-2 became primary.* Nothing was replaced"):
-        _require_unchanged(access, manifest(WHOLE), None, files, given_up=True)
+        restore_until_the_kill(
+            monkeypatch, manifest(WHOLE), shop, [before, dataclasses.replace(before, nodes=nodes)], replace=True
+        )
 
 
 def test_the_lock_on_moves_of_slots_does_not_count_as_data(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -350,5 +323,5 @@ def test_the_lock_on_moves_of_slots_does_not_count_as_data(monkeypatch: pytest.M
     monkeypatch.setattr(prepare_nodes, "no_moves", no_moves)
     monkeypatch.setattr(prepare_nodes, "close_nodes", close_nodes)
     access = Access(inventory=inventory("cluster"), credentials=Credentials.of({}))
-    prepare_nodes.close_for_backup(access, cast(Any, None), (), "nightly", lambda: steps.append("last look"))
+    prepare_nodes.close_for_restore(access, (), "nightly", lambda: steps.append("last look"))
     assert steps == ["locked", "closed", "unlocked", "last look"]

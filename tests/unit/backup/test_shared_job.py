@@ -21,7 +21,7 @@ import json, sys
 from unittest.mock import MagicMock
 from topologies.backup.job import main
 sys.stdin.buffer.readline()
-main.BackupHome, main.JobContext, main.swap, main.fetch = MagicMock(), MagicMock(), MagicMock(), lambda *_: {"node": "stamp"}
+main.BackupHome, main.JobContext, main.exchange = MagicMock(), MagicMock(), lambda *_: {"node": "stamp"}
 main.JobContext().found.return_value = json.loads(sys.argv[1])
 main.main()
 """

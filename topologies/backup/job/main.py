@@ -30,9 +30,7 @@ from topologies.backup.job.protocol import (
     JobSetup,
     Line,
     Message,
-    Prepared,
     Request,
-    Swapped,
     WantedFile,
 )
 from topologies.backup.job.resource_limits import fitting, is_left_to_servers, leave_processors_to_servers
@@ -46,7 +44,8 @@ from topologies.backup.repository.home import BEGUN, BackupHome
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.repository.stale_locks import job_is_alive, remove_abandoned_locks
 from topologies.backup.repository.suspect_backups import explain_suspect, shrinkage, trusted
-from topologies.backup.restore.exchange_files import discard, fetch, swap
+from topologies.backup.restore.exchange_files import exchange
+from topologies.backup.restore.read_files import read_files
 from topologies.data.append_only_rewrite import rewrite_in_place
 from topologies.data.scratch_content import SNAPSHOT, USER_ID
 from topologies.errors import Busy, CheckFailed, ExitCode, ToolkitError, Unreachable
@@ -169,20 +168,24 @@ def do_choose(job: JobContext, request: protocol.Choose) -> Manifest:
     return job.found(request.backup, to_restore=True)
 
 
+class _Caller:
+    def send(self, message: Message) -> None:
+        _send(message)
+
+    def await_go_on(self) -> None:
+        _CONFIRMED.wait()
+
+
 def do_exchange(job: JobContext, request: protocol.Exchange) -> dict[str, str]:
     job.require_repository()
     job.home.note_restore(request.backup)
-    filled = [file.node for file in request.wanted]
-    stamps = fetch(job.repository, request.wanted, request.aof, job.report, job.watch)
-    try:
-        _send(Prepared())
-        _CONFIRMED.wait()
-    except BaseException:
-        discard(filled)
-        raise
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # else some nodes would have their old data, some the new, and one perhaps none
-    swap(filled, request.emptied, request.backup, on_swapped=lambda: _send(Swapped()))
-    return stamps
+    return exchange(request, partial(read_files, job, request.wanted), _Caller())
+
+
+def do_send(job: JobContext, request: protocol.Send) -> None:
+    job.require_repository()
+    job.home.note_restore(request.backup)
+    read_files(job, request.wanted, _send)
 
 
 def do_extract(job: JobContext, request: protocol.Extract) -> int:
@@ -291,6 +294,7 @@ HANDLERS: dict[type[Request[Any]], Callable[[JobContext, Any], object]] = {
     protocol.ExportKey: export_key,
     protocol.ImportKey: import_key,
     protocol.Exchange: do_exchange,
+    protocol.Send: do_send,
     protocol.Extract: do_extract,
     protocol.ListArchives: do_list_archives,
     protocol.ExtractMoment: do_extract_moment,

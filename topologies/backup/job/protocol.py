@@ -1,4 +1,4 @@
-"""The messages between a command and a backup job in its container. Each is one line of JSON.
+"""The messages between a command and a backup job in its container. Each is one line of JSON, except a `Chunk`.
 
 The command sends the job's code, a `JobSetup` and a `Request`. The job answers with `Message`s, and ends with `Done` or `Failed`.
 After `Choose`, it waits for a second request. Both sides run the same release, so the format may change freely.
@@ -7,7 +7,7 @@ After `Choose`, it waits for a second request. Both sides run the same release, 
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, ClassVar, Generic, Literal, TypeVar, get_args
+from typing import IO, Any, ClassVar, Generic, Literal, TypeVar, get_args
 
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter
 
@@ -21,6 +21,7 @@ R = TypeVar("R")
 
 GO_ON = b"go on\n"
 """The caller's answer to `Prepared`."""
+CHUNK = b"chunk "
 
 
 class JobSetup(BaseModel):
@@ -139,7 +140,7 @@ class Show(Request[Manifest]):
 
 @dataclass(frozen=True)
 class Choose(Request[Manifest]):
-    """Find an undamaged backup, then wait for the `Exchange` that restores it."""
+    """Find an undamaged backup, then wait for the `Exchange` or `Send` that restores it."""
 
     is_last = False
     backup: str
@@ -238,6 +239,14 @@ class Exchange(Request[dict[str, str]]):
 
 
 @dataclass(frozen=True)
+class Send(Request[None]):
+    """Send snapshots to the caller as `Chunk`s, for nodes on other Docker hosts."""
+
+    backup: str
+    wanted: list[WantedFile]
+
+
+@dataclass(frozen=True)
 class Extract(Request[int]):
     """Write snapshots onto the volume of the scratch servers. Returns how many were written.
 
@@ -301,6 +310,20 @@ class Heartbeat(Message):
 
 
 @dataclass(frozen=True)
+class Chunk(Message):
+    """The next bytes of a node's snapshot. They follow as they are after a line with the node and their number."""
+
+    node: str
+    data: bytes
+
+    @classmethod
+    def read(cls, line: bytes, stream: IO[bytes]) -> "Chunk":
+        """The chunk that begins with `line`. Its data is incomplete if the stream has ended."""
+        node, size = line.removeprefix(CHUNK).split()
+        return cls(node.decode(), stream.read(int(size)))
+
+
+@dataclass(frozen=True)
 class Prepared(Message):
     """The new files are written. The job replaces nothing until the caller answers with GO_ON."""
 
@@ -323,6 +346,8 @@ class Failed(Message):
 
 
 def encode(value: Request[Any] | Message) -> bytes:
+    if isinstance(value, Chunk):
+        return b"%b%b %d\n%b" % (CHUNK, value.node.encode(), len(value.data), value.data)
     return json.dumps([type(value).__name__, TypeAdapter(type(value)).dump_python(value, mode="json")]).encode() + b"\n"
 
 

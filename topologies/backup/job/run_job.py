@@ -11,6 +11,7 @@ import signal
 import subprocess
 import threading
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any, TypeVar
 
 from pydantic import TypeAdapter
@@ -26,7 +27,9 @@ from topologies.backup.docker_objects import (
 )
 from topologies.backup.job.priority import LOW_SHARES, raised_when_starving
 from topologies.backup.job.protocol import (
+    CHUNK,
     GO_ON,
+    Chunk,
     Create,
     Done,
     Failed,
@@ -118,7 +121,7 @@ class JobContainer:
         refusal = ""
         for number in range(len(JOB_OCTETS)):
             container = job_description(backups, request, number)
-            process = self._process = _start(run_command(container))
+            process = self._process = start_process(run_command(container))
             code = base64.b64encode(pack(JOB))  # packed while Docker starts the container
             lines = b"\n".join((code, backups.setup().model_dump_json().encode(), encode(request)))
             try:
@@ -140,6 +143,7 @@ def run_job(
     watch: Watch | None = None,
     on_prepared: Callable[[], None] = lambda: None,
     on_swapped: Callable[[], None] = lambda: None,
+    on_chunk: Callable[[Chunk], None] = lambda _: None,
     container: JobContainer | None = None,
 ) -> T:
     """Run one job and return its result. Raises JobFailed, or Unreachable when the job could not start.
@@ -160,6 +164,8 @@ def run_job(
                 on_prepared()
             case Swapped():
                 on_swapped()
+            case Chunk():
+                on_chunk(message)
 
     access = backups.access
     with mark_operation(access.inventory, request.operation) if access and request.operation else contextlib.nullcontext():
@@ -200,7 +206,7 @@ class _NotStarted(Unreachable):
     """Docker did not start the container; the message is Docker's."""
 
 
-def _start(command: list[str]) -> "subprocess.Popen[bytes]":
+def start_process(command: list[str]) -> "subprocess.Popen[bytes]":
     try:
         return subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
@@ -212,7 +218,7 @@ def _start(command: list[str]) -> "subprocess.Popen[bytes]":
 def _converse(process: "subprocess.Popen[bytes]", lines: bytes, handle: Callable[[Message], None]) -> Done:
     assert process.stderr is not None  # noqa: S101 - opened as a pipe
     _limited(process, lambda: _send(process, lines))
-    for message in _messages(process):
+    for message in messages_of(process):
         handle(message)
         match message:
             case Done():
@@ -251,9 +257,12 @@ def _send(process: "subprocess.Popen[bytes]", line: bytes) -> None:
         process.stdin.flush()
 
 
-def _messages(process: "subprocess.Popen[bytes]") -> Iterator[Message]:
+def messages_of(process: "subprocess.Popen[bytes]") -> Iterator[Message]:
     assert process.stdout is not None  # noqa: S101 - opened as a pipe
     while line := _limited(process, process.stdout.readline):
+        if line.startswith(CHUNK) and line.endswith(b"\n"):
+            yield _limited(process, partial(Chunk.read, line, process.stdout))
+            continue
         try:
             yield decode(line, Message)
         except ValueError:

@@ -8,7 +8,8 @@ from collections.abc import Callable, Sequence
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.compatibility import require_restorable
 from topologies.backup.restore.extract import extracted
-from topologies.backup.restore.prepare_nodes import close_for_backup, start_nodes
+from topologies.backup.restore.options import RestoreOptions
+from topologies.backup.restore.prepare_nodes import close_for_restore, start_nodes
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.copy.copy_snapshots import CopyResult, copy_into_stack, ignore
 from topologies.data.copy.stream import CopyProgress
@@ -25,39 +26,45 @@ from topologies.util.progress import Report
 
 
 def restore_by_copy(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, within_up: bool = False
+    backups: StackBackups, access: Access, manifest: Manifest, report: Report, *, options: RestoreOptions
 ) -> CopyResult:
     """Make the stack of `access` hold what the backup holds; raises what `copy_into_closed_stack` raises."""
     require_restorable(manifest, access.inventory)
     report("reading the backup out of the repository")
     with extracted(backups, manifest, manifest.shards, report, restoring=True) as contents:
-        return copy_into_closed_stack(access, contents, replace, manifest.id, report, within_up=within_up)
+        return copy_into_closed_stack(access, contents, options.replace, manifest.id, say=report, within_up=options.within_up)
 
 
 def copy_into_closed_stack(
-    access: Access, contents: Sequence[Content], replace: bool, name: str, say: Report = ignore, watch: CopyProgress = ignore,
+    access: Access,
+    contents: Sequence[Content],
+    replace: bool,
+    name: str,
+    *,
+    say: Report = ignore,
+    watch: CopyProgress = ignore,
     within_up: bool = False,
-) -> CopyResult:  # fmt: skip
+) -> CopyResult:
     """Copy `contents` into a stack while applications are locked out; `name` identifies this restore.
 
     `within_up`: the caller is `pulumi up`. Raises Busy while a conflicting command runs, and what `copy_into_stack` raises.
     """
-    containers, nodes = Containers(access.inventory), access.inventory.data_nodes
+    nodes = access.inventory.data_nodes
     with (
         locks_of(access).hold(RESTORE, within=UPDATE if within_up else None),
         mark_operation(access.inventory, "restore"),
         telling_what_stays_closed(access, say),
     ):
-        unfinished = closed_purposes(access, start_nodes(access, containers, name, replace, say))
+        unfinished = closed_purposes(access, start_nodes(access, name, say, replace=replace))
 
         # A stack that is still closed has no new writes, and the first attempt has already given up its old data.
         given_up = replace or (bool(unfinished) and all(map(is_given_up, unfinished)))
 
         def close(last_look: Callable[[], None]) -> None:
             say("closing the stack to applications")
-            close_for_backup(access, containers, nodes, name, last_look)
+            close_for_restore(access, nodes, name, last_look)
 
-        result = copy_into_stack(access, contents, given_up, unfinished == {name}, watch, say, close)
+        result = copy_into_stack(access, contents, given_up, resume=unfinished == {name}, watch=watch, say=say, begin=close)
         discard_restored(access)
-        open_nodes(access, containers, nodes)
+        open_nodes(access, Containers(access.inventory), nodes)
     return result

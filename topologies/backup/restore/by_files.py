@@ -10,13 +10,11 @@ new. The same command then does everything again.
 
 import logging
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
-from dataclasses import replace as replace_fields
-from typing import Literal
+from dataclasses import dataclass, field, replace
 
-from topologies.backup.job.protocol import Choose, Exchange, Show, WantedFile
+from topologies.backup.job.protocol import Choose, Exchange, Send, Show, WantedFile
 from topologies.backup.job.run_job import JobContainer, run_job
 from topologies.backup.repository.manifest import Manifest, ShardRecord
 from topologies.backup.restore.compatibility import (
@@ -31,7 +29,9 @@ from topologies.backup.restore.compatibility import (
 from topologies.backup.restore.digest_check import compare_with_stack
 from topologies.backup.restore.exchange_files import TARGETS, stamp_command
 from topologies.backup.restore.loaded_files import LoadedNode, doubt
-from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_backup, start_nodes
+from topologies.backup.restore.options import RestoreOptions
+from topologies.backup.restore.prepare_nodes import ANSWER_SECONDS, POLL_SECONDS, close_for_restore, start_nodes
+from topologies.backup.restore.streamed_exchange import receivers_for
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.digest import Comparison, of_data
 from topologies.docker.containers.node_containers import DATA, Containers
@@ -59,8 +59,6 @@ from topologies.util.progress import Report
 from topologies.util.waiting import Deadline, wait_until
 
 OPEN = f"open to applications; if interrupted from here on, run `{Remedy.UP().command()}` for the replicas"
-Proof = Literal["files", "digest", "none"]
-"""How the data is verified before the stack opens. If the check by files is inconclusive, digests are compared."""
 
 log = logging.getLogger(__name__)
 
@@ -85,6 +83,8 @@ class FileRestoreResult:
     comparison: Comparison | None = None
     unproven: str = ""
     by_files: bool = False
+    is_streamed: bool = False
+    """The files went through this process, as they do to several Docker hosts."""
 
     @property
     def key_count(self) -> int:
@@ -92,142 +92,197 @@ class FileRestoreResult:
 
 
 def choose_backup(backups: StackBackups, target: Access, name: str, job: JobContainer) -> Manifest:
-    """Find an undamaged backup. If a stack restores its own backup, `job` stays to exchange the files.
+    """Find an undamaged backup. If a stack restores its own backup, `job` stays to read the files.
 
     The job does not mount the volumes while a node is missing: Docker would create a missing volume, without our labels.
     """
     inventory = target.inventory
     is_own = backups.access is not None and backups.access.inventory == inventory
-    if is_own and not inventory.is_on_hosts and not StackEngines(inventory).absent(inventory.data_nodes):
+    if is_own and inventory.is_on_hosts:
+        return run_job(backups, Choose(name), container=job)
+    if is_own and not StackEngines(inventory).absent(inventory.data_nodes):
         return run_job(_with_volumes(backups, target), Choose(name), container=job)
     return run_job(backups, Show(name, to_restore=True))
 
 
 def restore_by_files(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report = lambda _: None,
-    proof: Proof = "files", shard: int | None = None, within_up: bool = False, job: JobContainer | None = None,
-) -> FileRestoreResult:  # fmt: skip
+    backups: StackBackups, access: Access, manifest: Manifest, report: Report, *, options: RestoreOptions
+) -> FileRestoreResult:
     """Restore `manifest` (from the repository of `backups`) into the running stack of `access`; see the module.
 
-    With `shard`, only that shard of the stack is restored, and the others go on serving. `within_up` says that the caller is
-    `pulumi up`. `job` is the container that `choose_backup` was given.
-
-    Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data and `replace` is False, CheckFailed when the
-    backup does not fit or is damaged, Busy while a conflicting command runs.
+    Raises FilesDoNotFit when the shards differ, HoldsData when the stack has data that `options` do not give up, CheckFailed when
+    the backup does not fit or is damaged, Busy while a conflicting command runs.
     """
-    if access.inventory.is_on_hosts:
-        raise FilesDoNotFit("the volumes of the nodes are on several machines")
     with (
-        locks_of(access).hold(RESTORE, within=UPDATE if within_up else None),
+        locks_of(access).hold(RESTORE, within=UPDATE if options.within_up else None),
         mark_operation(access.inventory, "restore"),
         telling_what_stays_closed(access, report),
     ):
-        return _restore(backups, access, manifest, replace, report, proof, shard, job)
+        return _Restore(backups, access, manifest, report, options=options).run()
 
 
-def _restore(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof, shard: int | None,
-    job: JobContainer | None,
-) -> FileRestoreResult:  # fmt: skip
-    began = time.monotonic()
-    inventory, containers = access.inventory, Containers(access.inventory)
-    observation = start_nodes(access, containers, manifest.id, replace, report, shard)
-    files, nodes = _choose_files(manifest, observation, inventory, shard)
-    primaries = [node for node in nodes if node.name in files]
-    replicas = [node for node in nodes if node.name not in files]
-    require_capacity(access.inventory.stack, manifest, files, _read_capacities(access.accepting_eviction(replace), primaries))
-    given_up = replace or all(is_given_up(observation.of(node.name).closed_for) for node in nodes)
-    if not given_up:
-        require_no_data(observation, primaries)
-    result = FileRestoreResult(manifest.id, inventory.stack, files)
+class _Restore:
+    """One restore by files. Creating it starts stopped nodes and makes all checks; `run` replaces the data."""
 
-    def stop_nodes() -> None:
-        result.fetched_seconds = time.monotonic() - began
-        close_for_backup(
-            access, containers, nodes, manifest.id, lambda: _require_unchanged(access, manifest, shard, files, given_up)
+    def __init__(
+        self, backups: StackBackups, access: Access, manifest: Manifest, report: Report, *, options: RestoreOptions
+    ) -> None:
+        self._began = time.monotonic()
+        self._backups = backups
+        self._access = access
+        self._inventory = access.inventory
+        self._manifest = manifest
+        self._report = report
+        self._options = options
+        self._containers = Containers(access.inventory)
+
+        observation = start_nodes(access, manifest.id, report, replace=options.replace, shard=options.shard)
+        self._files, self._nodes = _choose_files(manifest, observation, self._inventory, options.shard)
+        self._primaries = [node for node in self._nodes if node.name in self._files]
+        self._replicas = [node for node in self._nodes if node.name not in self._files]
+        capacities = _read_capacities(access.accepting_eviction(options.replace), self._primaries)
+        require_capacity(self._inventory.stack, manifest, self._files, capacities)
+        self._is_given_up = options.replace or all(is_given_up(observation.of(node.name).closed_for) for node in self._nodes)
+        if not self._is_given_up:
+            require_no_data(observation, self._primaries)
+        is_streamed = self._inventory.is_on_hosts or options.streams_files
+        self._result = FileRestoreResult(manifest.id, self._inventory.stack, self._files, is_streamed=is_streamed)
+
+    def run(self) -> FileRestoreResult:
+        wanted = [WantedFile.of(name, record) for name, record in self._files.items()]
+        request = Exchange(self._manifest.id, wanted, [node.name for node in self._replicas], _has_aof(self._inventory))
+        stamps = self._exchange_on_hosts(request) if self._result.is_streamed else self._exchange_in_job(request)
+        checked = _with_checked_files(self._containers, self._primaries, stamps)
+        self._result.keys = _count_keys(self._await_loaded(checked), self._files)
+        self._result.loaded_seconds = self._seconds()
+        if self._options.proof == "none":
+            self._open_primaries()
+        _await_serving(self._access, self._primaries, ANSWER_SECONDS)
+        if self._options.proof != "none":
+            self._prove(checked)
+        self._finish()
+        return self._result
+
+    def _exchange_in_job(self, request: Exchange) -> dict[str, str]:
+        return run_job(
+            _with_volumes(self._backups, self._access),
+            request,
+            self._report,
+            on_prepared=self._stop_nodes,
+            on_swapped=self._start_primaries,
+            container=self._options.job,
         )
-        report("exchanging the files of the stopped nodes; if interrupted, run the same command again")
-        containers.kill(inventory.sentinels)
-        containers.kill(nodes)
 
-    def start_primaries() -> None:
-        report("loading")
-        containers.start(primaries)
+    def _exchange_on_hosts(self, request: Exchange) -> dict[str, str]:
+        backups = replace(self._backups, access=self._access)
+        with receivers_for(self._inventory, request) as receivers:
+            send = Send(request.backup, request.wanted)
+            run_job(backups, send, self._report, on_chunk=receivers.write, container=self._options.job)
+            receivers.prepare()
+            self._stop_nodes()
+            receivers.swap()
+            self._start_primaries()
+            return receivers.stamps()
 
-    wanted, aof = [WantedFile.of(name, record) for name, record in files.items()], _has_aof(inventory)
-    exchange = Exchange(manifest.id, wanted, [node.name for node in replicas], aof)
-    stamps = run_job(
-        _with_volumes(backups, access), exchange, report, on_prepared=stop_nodes, on_swapped=start_primaries, container=job
-    )
-    checked = _with_checked_files(containers, primaries, stamps)
+    def _stop_nodes(self) -> None:
+        self._result.fetched_seconds = self._seconds()
+        close_for_restore(self._access, self._nodes, self._manifest.id, self._require_unchanged)
+        self._report("exchanging the files of the stopped nodes; if interrupted, run the same command again")
+        self._containers.kill(self._inventory.sentinels)
+        self._containers.kill(self._nodes)
 
-    def loaded() -> dict[str, LoadedNode]:
-        return {name: LoadedNode(info, name in checked, aof) for name, info in _await_loaded(access, files, report).items()}
+    def _require_unchanged(self) -> None:
+        """Check the stack again, because applications could use it while the files were fetched.
 
-    result.keys = _count_keys(loaded(), files)
-    result.loaded_seconds = time.monotonic() - began
-    opening = _Opening(access, containers, manifest, result, primaries, replicas, began, report)
-    if proof == "none":
-        opening.open_primaries()
-    _await_serving(access, primaries, ANSWER_SECONDS)
-    if proof != "none":
-        opening.prove(loaded() if proof == "files" else None)
-    opening.finish(is_whole=shard is None)
-    return result
+        Raises CheckFailed when they have written something, unless that is given up, or when another node was promoted, because
+        only the former primary has the files; FilesDoNotFit when slots have moved.
+        """
+        observation = observe_stack(self._access)
+        present, _ = _choose_files(self._manifest, observation, self._inventory, self._options.shard)
+        if present != self._files:
+            new = ", ".join(sorted(present.keys() - self._files.keys()))
+            raise CheckFailed(
+                f"{new} became primary while the files were fetched. Nothing was replaced; run the same command again"
+            )
+        if self._is_given_up:
+            return
+        try:
+            require_no_data(observation, self._primaries)
+        except HoldsData as error:
+            raise CheckFailed(error, ". It was written while the backup was fetched; nothing was replaced") from None
 
+    def _start_primaries(self) -> None:
+        self._report("loading")
+        self._containers.start(self._primaries)
 
-@dataclass(frozen=True)
-class _Opening:
-    """The steps from loaded primaries to a stack that is open and has its replicas."""
+    def _await_loaded(self, checked: Collection[str]) -> dict[str, LoadedNode]:
+        infos = _await_loaded(self._access, self._files, self._report)
+        return {name: LoadedNode(info, name in checked, _has_aof(self._inventory)) for name, info in infos.items()}
 
-    access: Access
-    containers: Containers
-    manifest: Manifest
-    result: FileRestoreResult
-    primaries: Sequence[NodeEntry]
-    replicas: Sequence[NodeEntry]
-    began: float
-    report: Report
-
-    def prove(self, loaded: Mapping[str, LoadedNode] | None) -> None:
-        """Verify the data by the `loaded` files if possible, else by its digest. Raises CheckFailed for a mismatch."""
-        result = self.result
-        if loaded and _is_proven_by_files(self.manifest, self.access, result.files, loaded, self.report):
-            result.comparison, result.by_files = Comparison((), result.key_count, 0, certain=True), True
-        else:
+    def _prove(self, checked: Collection[str]) -> None:
+        """Verify the data by the loaded files if possible, else by its digest. Raises CheckFailed for a mismatch."""
+        result = self._result
+        proof = self._options.proof
+        if proof == "digest" or not self._is_proven_by_files(self._await_loaded(checked)):
             self._start_others()  # the replicas copy meanwhile
-            _verify(result, self.manifest, self.access, self.report)
-        result.verified_seconds = time.monotonic() - self.began
+            _verify(result, self._manifest, self._access, self._report)
+        elif proof == "files and digest":
+            paused = time.monotonic()
+            _verify(result, self._manifest, self._access, self._report)
+            self._began += time.monotonic() - paused
+        else:
+            result.comparison = Comparison((), result.key_count, 0, certain=True)
+            result.by_files = True
+        result.verified_seconds = self._seconds()
 
-    def open_primaries(self) -> None:
-        open_nodes(self.access, self.containers, self.primaries)
-        self.result.open_seconds = time.monotonic() - self.began
-        self.report(OPEN)
+    def _is_proven_by_files(self, loaded: Mapping[str, LoadedNode]) -> bool:
+        """Whether the digest need not be read; see loaded_files.py. Each node must still be the primary of its file's slots."""
+        manifest = self._manifest
+        if manifest.digest is None:
+            return False
+        digests = manifest.digest["shards"]
+        serving = serving_primaries(observe_stack(self._access), self._inventory)
+        for name, shard in self._files.items():
+            reason = doubt(of_data(digests[str(shard.shard)]), (manifest.engine, manifest.version), loaded[name])
+            if reason or serving.get(name) != shard.slots:
+                self._report(f"{name} is not proven by its files: {reason or 'it does not serve their slots'}")
+                return False
+        return True
 
-    def finish(self, is_whole: bool) -> None:
+    def _open_primaries(self) -> None:
+        open_nodes(self._access, self._containers, self._primaries)
+        self._result.open_seconds = self._seconds()
+        self._report(OPEN)
+
+    def _finish(self) -> None:
         """Start the replicas and open the nodes. A single shard opens last, after it has the other shards' functions."""
-        access, inventory = self.access, self.access.inventory
-        opens_first = is_whole and not self.result.open_seconds and is_safe_without_replicas(inventory.parameters["data"])
+        access = self._access
+        inventory = self._inventory
+        is_whole = self._options.shard is None
+        opens_first = is_whole and not self._result.open_seconds and is_safe_without_replicas(inventory.parameters["data"])
         if opens_first:
             discard_restored(access)
-            self.containers.start(inventory.sentinels)  # applications find the primary through them
-            self.open_primaries()
+            self._containers.start(inventory.sentinels)  # applications find the primary through them
+            self._open_primaries()
         self._start_others()
-        self.report("waiting for the replicas and sentinels")
+        self._report("waiting for the replicas and sentinels")
         with Fleet(access) as fleet:
-            _, observation = reach_shape(fleet, access, self.report)
+            _, observation = reach_shape(fleet, access, self._report)
         if is_whole and not opens_first:
             discard_restored(access)  # a primary may refuse writes until it has replicas
-        self.result.redundant_seconds = time.monotonic() - self.began
-        nodes = [*self.primaries, *self.replicas]
+        self._result.redundant_seconds = self._seconds()
+        nodes = self._nodes
         if not is_whole:  # while its replicas were down, the cluster may have given it one of another shard
-            nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, self.primaries[0].name).nodes]
-        open_nodes(access, self.containers, nodes)
-        self.result.open_seconds = self.result.open_seconds or time.monotonic() - self.began
-        return_spare_replicas(access, observation, self.report)
+            nodes = [inventory.node(name) for name in live_shard_of(observation, inventory, self._primaries[0].name).nodes]
+        open_nodes(access, self._containers, nodes)
+        self._result.open_seconds = self._result.open_seconds or self._seconds()
+        return_spare_replicas(access, observation, self._report)
 
     def _start_others(self) -> None:
-        self.containers.start([*self.replicas, *self.access.inventory.sentinels])
+        self._containers.start([*self._replicas, *self._inventory.sentinels])
+
+    def _seconds(self) -> float:
+        return time.monotonic() - self._began
 
 
 def _has_aof(inventory: Inventory) -> bool:
@@ -235,7 +290,7 @@ def _has_aof(inventory: Inventory) -> bool:
 
 
 def is_safe_without_replicas(parameters: Mapping[str, str]) -> bool:
-    """Whether a primary with these parameters may take writes while its replicas, on the same machine, still copy it. Pure.
+    """Whether a primary with these parameters may take writes while its replicas still copy it. Pure.
 
     Its writes must survive a crash, it must not ask for replicas, and a cluster must not promote one that has no data.
     """
@@ -291,31 +346,10 @@ def _read_capacities(access: Access, nodes: Collection[NodeEntry]) -> dict[str, 
     return {name: answer for name, answer in found.items() if isinstance(answer, Capacity)}
 
 
-def _require_unchanged(
-    access: Access, manifest: Manifest, shard: int | None, files: Mapping[str, ShardRecord], given_up: bool
-) -> None:
-    """Check the stack again, because applications could use it while the files were fetched.
-
-    Raises CheckFailed when they have written something, unless that is given up, or when another node was promoted, because only
-    the former primary has the files; FilesDoNotFit when slots have moved.
-    """
-    observation = observe_stack(access)
-    present, _ = _choose_files(manifest, observation, access.inventory, shard)
-    if present != files:
-        new = ", ".join(sorted(present.keys() - files.keys()))
-        raise CheckFailed(f"{new} became primary while the files were fetched. Nothing was replaced; run the same command again")
-    if given_up:
-        return
-    try:
-        require_no_data(observation, map(access.inventory.node, files))
-    except HoldsData as error:
-        raise CheckFailed(error, ". It was written while the backup was fetched; nothing was replaced") from None
-
-
 def _with_volumes(backups: StackBackups, access: Access) -> StackBackups:
     """Set up `backups` for a job that runs in the target's network and mounts its data volumes."""
     volumes = {f"{TARGETS}/{node.name}": node.volume for node in access.inventory.data_nodes}
-    return replace_fields(backups, access=access, volumes=volumes)
+    return replace(backups, access=access, volumes=volumes)
 
 
 # ---- after the files were exchanged -----------------------------------------------------------------------------------------
@@ -391,22 +425,6 @@ def not_serving(observation: Observation, primaries: Collection[NodeEntry]) -> l
 
     states = [observation.of(node.name) for node in primaries]
     return [one.name for one in states if not one.reachable or (one.cluster and not is_accepted(one.cluster))]
-
-
-def _is_proven_by_files(
-    manifest: Manifest, access: Access, files: Mapping[str, ShardRecord], loaded: Mapping[str, LoadedNode], report: Report
-) -> bool:
-    """Whether the digest need not be read; see loaded_files.py. Each node must still be the primary of its file's slots."""
-    if manifest.digest is None:
-        return False
-    digests = manifest.digest["shards"]
-    serving = serving_primaries(observe_stack(access), access.inventory)
-    for name, shard in files.items():
-        reason = doubt(of_data(digests[str(shard.shard)]), (manifest.engine, manifest.version), loaded[name])
-        if reason or serving.get(name) != shard.slots:
-            report(f"{name} is not proven by its files: {reason or 'it does not serve their slots'}")
-            return False
-    return True
 
 
 def _verify(result: FileRestoreResult, manifest: Manifest, access: Access, report: Report) -> None:

@@ -1,26 +1,24 @@
-"""Exchanges the data files of nodes: the part of a restore that runs in a job's container, with the nodes' volumes mounted.
+"""Exchanges the data files of nodes: the part of a restore that runs in a container with the nodes' volumes.
 
-New files are written beside the old ones and checked while the nodes still run; only then is anything replaced. An RDB file
-becomes the base of a multi-part append-only file, or `dump.rdb` where the stack has none: a server with `appendonly yes` ignores
-an RDB file, and starts empty.
+That container is a backup job, or a receiver on each of several Docker hosts. New files are written beside the old ones and
+checked while the nodes still run; only then is anything replaced. An RDB file becomes the base of a multi-part append-only file,
+or `dump.rdb` where the stack has none: a server with `appendonly yes` ignores an RDB file, and starts empty.
 """
 
 import hashlib
 import os
 import shutil
-import threading
-import time
+import signal
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from typing import IO
+from typing import Protocol
 
-from topologies.backup.job.protocol import Transfer, WantedFile, Watch
-from topologies.backup.repository.restic import Repository
+from topologies.backup.job.protocol import Chunk, Exchange, Message, Prepared, Swapped, WantedFile
 from topologies.errors import CheckFailed, Unreachable
 from topologies.servers.closed_for_restore import FILE as CLOSED_FILE
 from topologies.util.byte_sizes import format_bytes
-from topologies.util.progress import Report
 
 TARGETS = Path("/target")
 """The data volume of each node is mounted below it, under the node's name."""
@@ -33,79 +31,79 @@ AOF_FIRST = "appendonly.aof.1.incr.aof"
 AOF_MANIFEST = "appendonly.aof.manifest"
 RDB = "dump.rdb"
 DISK_RESERVE = 1.1
-PROGRESS_SECONDS = 1.0
 SYNC_BYTES = 32 << 20
 """Written data is synced in steps of at least this, so that the last sync has little left to do."""
-WIDTH = 4
-"""Files that are fetched at the same time."""
+
+Fetch = Callable[[Callable[[Chunk], None]], None]
+"""Passes all chunks of the wanted files to its argument. Chunks of different files may come from different threads."""
 
 
-def fetch(
-    repository: Repository, wanted: Sequence[WantedFile], aof: bool, report: Report, watch: Watch, targets: Path = TARGETS
-) -> dict[str, str]:
-    """Write the files beside the old ones; returns the stamp of each, by node.
+class Caller(Protocol):
+    """The command that has started this container."""
 
-    Raises CheckFailed when a file is not the one that was stored, Unreachable when a disk is too small; nothing is left then.
+    def send(self, message: Message) -> None: ...
+
+    def await_go_on(self) -> None:
+        """Return when the nodes are stopped. Raises KeyboardInterrupt if the command ends first."""
+
+
+def exchange(request: Exchange, fetch: Fetch, caller: Caller, targets: Path = TARGETS) -> dict[str, str]:
+    """Carry out `request`; returns the stamp of each new file, by node.
+
+    Raises CheckFailed when a file is not the one that was stored, Unreachable when a disk is too small. After an error or an
+    interruption, the volumes are as they were.
     """
-    stopping = threading.Event()
-    discard([one.node for one in wanted], targets)
+    filled = [file.node for file in request.wanted]
+    _discard([*filled, *request.emptied], targets)
     try:
-        _require_room(wanted, targets)
-        with ThreadPoolExecutor(WIDTH, thread_name_prefix="fetch") as pool:
-            jobs = [pool.submit(_fetch, repository, one, aof, targets / one.node, stopping, report, watch) for one in wanted]
-            try:
-                return {one.node: job.result() for one, job in zip(wanted, jobs, strict=True)}
-            except OSError as error:
-                stopping.set()
-                raise Unreachable(f"the files of the backup cannot be written: {error.strerror}; nothing was replaced") from None
-            except BaseException:
-                stopping.set()
-                raise
+        stamps = _write_new_files(request, fetch, targets)
+        caller.send(Prepared())
+        caller.await_go_on()
     except BaseException:
-        discard([one.node for one in wanted], targets)
+        _discard(filled, targets)
         raise
-
-
-def discard(nodes: Iterable[str], targets: Path = TARGETS) -> None:
-    """Remove fetched or replaced files that are not needed any more: they take the room of a whole copy of the data."""
-    for name in nodes:
-        for folder in (NEW_FILES, OLD_FILES):
-            shutil.rmtree(targets / name / folder, ignore_errors=True)
-
-
-def swap(
-    filled: Sequence[str], emptied: Sequence[str], backup: str, targets: Path = TARGETS,
-    on_swapped: Callable[[], None] = lambda: None,
-) -> None:  # fmt: skip
-    """Close stopped nodes for the restore of `backup`, put the fetched files in place of the old ones, and empty the others.
-
-    Files are only renamed until all nodes have theirs, so that this is over in a moment; deleting the old ones may take long.
-    Raises CheckFailed before any change when the fetched files are gone.
-    """
-    for name in filled:
-        if not (targets / name / NEW_FILES).is_dir():
-            raise CheckFailed(f"the files that were fetched for {name} are gone; call the restore again")
-    for name in (*filled, *emptied):
-        _write(targets / name / CLOSED_FILE, f"{backup}\n", targets / name)
-    for name in filled:
-        _replace_files(targets / name)
-        _write(targets / name / RESTORED, f"{backup}\n", targets / name)
-    for name in emptied:
-        _set_data_aside(targets / name)
-        _sync(targets / name)
-    on_swapped()
-    discard((*filled, *emptied), targets)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)  # else a node could be left without any files
+    _swap(filled, request.emptied, request.backup, targets)
+    caller.send(Swapped())
+    _discard([*filled, *request.emptied], targets)
+    return stamps
 
 
 def stamp_command(folder: str, aof: bool) -> str:
     """The shell command that prints the stamp of the file which a node loads from its data `folder`."""
-    return f"stat -c '%i %s %Y' {folder}/{f'{AOF_FOLDER}/{AOF_BASE}' if aof else RDB}"
+    return f"stat -c '%i %s %Y' {folder}/{_data_file(aof)}"
+
+
+def _data_file(aof: bool) -> str:
+    return f"{AOF_FOLDER}/{AOF_BASE}" if aof else RDB
 
 
 def _stamp(file: Path) -> str:
     """What tells a file from all others on its disk, and from later states of it. It stays when the file is renamed."""
     found = file.stat()
     return f"{found.st_ino} {found.st_size} {found.st_mtime_ns // 10**9}"
+
+
+def _discard(nodes: Iterable[str], targets: Path) -> None:
+    """Remove fetched or replaced files that are not needed any more: they take the room of a whole copy of the data."""
+    for name in nodes:
+        for folder in (NEW_FILES, OLD_FILES):
+            shutil.rmtree(targets / name / folder, ignore_errors=True)
+
+
+def _write_new_files(request: Exchange, fetch: Fetch, targets: Path) -> dict[str, str]:
+    _require_room(request.wanted, targets)
+    try:
+        with ExitStack() as opened:
+            files: dict[str, _NewFile] = {}
+            for wanted in request.wanted:
+                file = _NewFile(wanted, targets / wanted.node, request.aof)
+                files[wanted.node] = opened.enter_context(closing(file))
+            fetch(lambda chunk: files[chunk.node].write(chunk.data))
+            return {name: file.finish() for name, file in files.items()}
+    except OSError as error:
+        names = ", ".join(file.node for file in request.wanted)
+        raise Unreachable(f"{names}: the files of the backup cannot be written: {error.strerror}; nothing was replaced") from None
 
 
 def _require_room(wanted: Sequence[WantedFile], targets: Path) -> None:
@@ -123,57 +121,79 @@ def _require_room(wanted: Sequence[WantedFile], targets: Path) -> None:
             )
 
 
-def _fetch(
-    repository: Repository, wanted: WantedFile, aof: bool, folder: Path, stopping: threading.Event, report: Report, watch: Watch
-) -> str:
-    """Write the new files of a node beside its old ones; returns the stamp of the one with the data."""
-    began = time.monotonic()
-    new = folder / NEW_FILES
-    inner = new / AOF_FOLDER if aof else new
-    inner.mkdir(parents=True)
-    target = inner / (AOF_BASE if aof else RDB)
-    with target.open("wb") as file:
-        size, digest = _copy(repository, wanted, file, stopping, watch)
-    if (size, digest) != (wanted.bytes, wanted.sha256):
-        stopping.set()
-        raise CheckFailed(
-            f"{wanted.file} of snapshot {wanted.snapshot[:8]} is not what was stored: {size} bytes with SHA-256 {digest[:16]}, "
-            f"the manifest says {wanted.bytes} with {wanted.sha256[:16]}; nothing was replaced"
-        )
-    if aof:
-        _write(inner / AOF_FIRST, "", folder)
-        _write(inner / AOF_MANIFEST, f"file {AOF_BASE} seq 1 type b\nfile {AOF_FIRST} seq 1 type i\n", folder)
-    for path in (new, inner, target):
-        _give_to_owner_of(folder, path)
-    report(f"{wanted.node}: {format_bytes(size)} in {time.monotonic() - began:.1f} s")
-    return _stamp(target)
+class _NewFile:
+    """The snapshot of one node, while it is written beside the old files on its `volume`."""
+
+    def __init__(self, wanted: WantedFile, volume: Path, aof: bool) -> None:
+        self._wanted = wanted
+        self._volume = volume
+        self._aof = aof
+        self._path = volume / NEW_FILES / _data_file(aof)
+        self._path.parent.mkdir(mode=0o700, parents=True)
+        self._file = self._path.open("wb")
+        self._checksum = hashlib.sha256()
+        self._size = 0
+        self._synced_size = 0
+        self._syncer = ThreadPoolExecutor(1, thread_name_prefix="sync")
+        self._last_sync: Future[None] | None = None
+
+    def write(self, data: bytes) -> None:
+        self._file.write(data)
+        self._checksum.update(data)
+        self._size += len(data)
+        if self._size - self._synced_size > SYNC_BYTES and (self._last_sync is None or self._last_sync.done()):
+            self._await_sync()
+            self._last_sync = self._syncer.submit(os.fdatasync, self._file.fileno())
+            self._synced_size = self._size
+
+    def finish(self) -> str:
+        """Check the file, and make it one that the node can load; returns its stamp."""
+        wanted = self._wanted
+        checksum = self._checksum.hexdigest()
+        if (self._size, checksum) != (wanted.bytes, wanted.sha256):
+            raise CheckFailed(
+                f"{wanted.file} of snapshot {wanted.snapshot[:8]} is not what was stored: {self._size} bytes with SHA-256 "
+                f"{checksum[:16]}, the manifest says {wanted.bytes} with {wanted.sha256[:16]}; nothing was replaced"
+            )
+        self._await_sync()
+        self._file.flush()
+        os.fsync(self._file.fileno())
+        folder = self._path.parent
+        if self._aof:
+            _write(folder / AOF_FIRST, "", self._volume)
+            _write(folder / AOF_MANIFEST, f"file {AOF_BASE} seq 1 type b\nfile {AOF_FIRST} seq 1 type i\n", self._volume)
+        for path in (self._volume / NEW_FILES, folder, self._path):
+            _give_to_owner_of(self._volume, path)
+        return _stamp(self._path)
+
+    def close(self) -> None:
+        self._syncer.shutdown()
+        with suppress(OSError):  # only an unfinished file has bytes left to write, and it is discarded
+            self._file.close()
+
+    def _await_sync(self) -> None:
+        """Raises the error of the last sync, which the kernel reports only once."""
+        if self._last_sync is not None:
+            self._last_sync.result()
 
 
-def _copy(
-    repository: Repository, wanted: WantedFile, file: IO[bytes], stopping: threading.Event, watch: Watch
-) -> tuple[int, str]:
-    """Write a file of the repository to the disk; returns its size and SHA-256."""
-    digest, size, synced, reported = hashlib.sha256(), 0, 0, time.monotonic()
-    with ThreadPoolExecutor(1, thread_name_prefix="sync") as beside:
-        syncing: Future[None] | None = None
-        for chunk in repository.read(wanted.snapshot, wanted.file):
-            if stopping.is_set():
-                raise CheckFailed(f"{wanted.node} was given up because another node failed")
-            file.write(chunk)
-            digest.update(chunk)
-            size += len(chunk)
-            if size - synced > SYNC_BYTES and (syncing is None or syncing.done()):
-                if syncing is not None:
-                    syncing.result()
-                syncing, synced = beside.submit(os.fdatasync, file.fileno()), size
-            if time.monotonic() - reported > PROGRESS_SECONDS:
-                reported = time.monotonic()
-                watch(Transfer(wanted.node, size, wanted.bytes))
-        if syncing is not None:
-            syncing.result()
-    file.flush()
-    os.fsync(file.fileno())
-    return size, digest.hexdigest()
+def _swap(filled: Sequence[str], emptied: Sequence[str], backup: str, targets: Path) -> None:
+    """Close stopped nodes for the restore of `backup`, put the fetched files in place of the old ones, and empty the others.
+
+    Files are only renamed, so that this is over in a moment. Raises CheckFailed before any change when the fetched files are
+    gone.
+    """
+    for name in filled:
+        if not (targets / name / NEW_FILES).is_dir():
+            raise CheckFailed(f"the files that were fetched for {name} are gone; call the restore again")
+    for name in (*filled, *emptied):
+        _write(targets / name / CLOSED_FILE, f"{backup}\n", targets / name)
+    for name in filled:
+        _replace_files(targets / name)
+        _write(targets / name / RESTORED, f"{backup}\n", targets / name)
+    for name in emptied:
+        _set_data_aside(targets / name)
+        _sync(targets / name)
 
 
 def _replace_files(folder: Path) -> None:

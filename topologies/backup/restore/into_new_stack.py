@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from topologies.backup.job.protocol import Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.restore.into_running_stack import restore
+from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.stack_backups import StackBackups
 from topologies.docker.containers.node_containers import Containers
 from topologies.docker.engine.docker_client import docker_client
@@ -47,7 +48,7 @@ def restore_new_stack(access: Access, source: Mapping[str, str], report: Report)
     backups = StackBackups(source["stack"], settings, access)
     manifest = run_job(backups, Show(source["backup"], to_restore=True))
     try:
-        restored = restore(backups, access, manifest, replace=False, report=report, within_up=True)
+        restored = restore(backups, access, manifest, report, options=RestoreOptions(within_up=True))
     except HoldsData as error:
         new = [node.name for node in observe_stack(access).closed_nodes if node.closed_for == backup_to_come(source["stack"])]
         open_nodes(access, Containers(access.inventory), [access.inventory.node(name) for name in new])

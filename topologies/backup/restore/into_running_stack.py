@@ -1,10 +1,10 @@
 """Restores a backup into a running stack: by exchanging files when the shards are the same, else key by key."""
 
-from topologies.backup.job.run_job import JobContainer
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_copy import restore_by_copy
-from topologies.backup.restore.by_files import FileRestoreResult, Proof, restore_by_files
+from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
 from topologies.backup.restore.compatibility import FilesDoNotFit, require_restorable
+from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.restore.prepare_nodes import start_stopped_nodes
 from topologies.backup.stack_backups import StackBackups
 from topologies.data.copy.copy_snapshots import CopyResult
@@ -19,20 +19,19 @@ from topologies.util.progress import Report
 
 
 def restore(
-    backups: StackBackups, access: Access, manifest: Manifest, replace: bool, report: Report, proof: Proof = "files",
-    shard: int | None = None, within_up: bool = False, job: JobContainer | None = None,
-) -> FileRestoreResult | CopyResult:  # fmt: skip
-    """Restore a backup into the running stack of `access`; for the options and errors see `restore_by_files`."""
+    backups: StackBackups, access: Access, manifest: Manifest, report: Report, *, options: RestoreOptions
+) -> FileRestoreResult | CopyResult:
+    """Restore a backup into the running stack of `access`; for the errors see `restore_by_files`."""
     require_restorable(manifest, access.inventory)
     try:
-        return restore_by_files(backups, access, manifest, replace, report, proof, shard, within_up, job)
+        return restore_by_files(backups, access, manifest, report, options=options)
     except FilesDoNotFit as error:
-        if shard is not None:
+        if options.shard is not None:
             raise
         report(f"{error!s}: copying every key to the shard where it belongs")
-    if job:
-        job.close()  # a stack runs at most two jobs, and the copy starts its own
-    return restore_by_copy(backups, access, manifest, replace, report, within_up)
+    if options.job:
+        options.job.close()  # a stack runs at most two jobs, and the copy starts its own
+    return restore_by_copy(backups, access, manifest, report, options=options)
 
 
 def abandon(access: Access) -> list[str]:

@@ -22,15 +22,14 @@ ANSWER_SECONDS = 30.0
 POLL_SECONDS = 0.05
 
 
-def start_nodes(
-    access: Access, containers: Containers, backup: str, replace: bool, report: Report, shard: int | None = None
-) -> Observation:
+def start_nodes(access: Access, backup: str, report: Report, *, replace: bool, shard: int | None = None) -> Observation:
     """Start nodes that do not run, for example because an interrupted restore has stopped them, and look at the stack.
 
     A node that is down could not be closed. Raises Unreachable when one does not answer, or there is no primary.
     Damaged files that keep a shard from starting are moved aside with `replace`, and raise HoldsData without it.
     """
     inventory = access.inventory
+    containers = Containers(inventory)
     containers.start(inventory.data_nodes)
     deadline = Deadline("all data nodes", ANSWER_SECONDS, POLL_SECONDS)
     while True:
@@ -65,11 +64,9 @@ def start_nodes(
 def start_stopped_nodes(access: Access, containers: Containers) -> None:
     """Start the nodes that an exchange of files may have left stopped. Raises Unreachable if one of them does not answer.
 
-    Files are exchanged only on a single Docker host, and only in closed volumes. Nodes without a container are left to `up`.
+    Files are exchanged only in closed volumes. Nodes without a container are left to `up`.
     """
     inventory = access.inventory
-    if inventory.is_on_hosts:
-        return
     is_running = {node: found["State"]["Running"] for node in inventory.nodes if (found := containers.inspect(node))}
     if all(containers.lacks(node, f"{FOLDER}/{FILE}") for node in is_running):
         return
@@ -89,9 +86,7 @@ def _first_silent(access: Access, nodes: Collection[NodeEntry]) -> str | None:
     return next((problem for node in nodes if (problem := observation.of(node.name).problem)), None)
 
 
-def close_for_backup(
-    access: Access, containers: Containers, nodes: Collection[NodeEntry], backup: str, last_look: Callable[[], None]
-) -> None:
+def close_for_restore(access: Access, nodes: Collection[NodeEntry], backup: str, last_look: Callable[[], None]) -> None:
     """Close nodes as `close_nodes` does; raises Busy while somebody moves slots. No move can begin afterwards."""
     with ExitStack() as lock:
         lock.enter_context(no_moves(access))
@@ -100,4 +95,4 @@ def close_for_backup(
             lock.close()  # its key would count as data
             last_look()
 
-        close_nodes(access, containers, nodes, backup, look)
+        close_nodes(access, Containers(access.inventory), nodes, backup, look)

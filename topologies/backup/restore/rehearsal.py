@@ -13,6 +13,7 @@ from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
 from topologies.backup.restore.digest_check import verify_digest
+from topologies.backup.restore.options import RestoreOptions
 from topologies.backup.stack_backups import StackBackups
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
@@ -74,7 +75,7 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
             if manifest.digest is None:
                 verify_digest(backups, temporary.access.inventory, manifest, report)
                 manifest = run_job(backups, Show(manifest.id))  # with the digest of each shard
-            done = restore_by_files(backups, temporary.access, manifest, False, report, "digest")
+            done = restore_by_files(backups, temporary.access, manifest, report, options=RestoreOptions(proof="digest"))
             if done.unproven:
                 raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
             _use_as_application(temporary.access)
