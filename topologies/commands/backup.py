@@ -37,7 +37,7 @@ from topologies.backup.job.protocol import BackupSummary, Transfer, Watch
 from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
 from topologies.backup.restore.digest_check import not_compared, verify_digest
-from topologies.backup.restore.rehearsal import opened_with_key, rehearse
+from topologies.backup.restore.rehearsal import METHODS, opened_with_key, rehearse
 from topologies.backup.stack_backups import StackBackups
 from topologies.commands._command import JsonOption, NameOption, make_console, new_app, print_json, stack_of
 from topologies.commands._fitting_table import FittingTable
@@ -290,8 +290,9 @@ def show_rehearsal(done: dict[str, Any], as_json: bool) -> None:
         print_json(done)
         return
     make_console().print(
-        f"backup {done['id']} was rehearsed: {done['keys']:,} keys; a new stack stood after {done['up_seconds']:.1f} s and was "
-        f"open to applications after {done['rto_seconds']:.1f} s; digest of {done['digest_keys']:,} keys compared"
+        f"backup {done['id']} was rehearsed: {done['keys']:,} keys, restored {METHODS[done['method']]}; a new stack stood after "
+        f"{done['up_seconds']:.1f} s and was open to applications after {done['rto_seconds']:.1f} s; "
+        f"digest of {done['digest_keys']:,} keys compared"
         f"{not_compared(done['digest_left_out_keys'], done['digest_left_out_fields'])}",
     )
 

@@ -9,7 +9,7 @@ from topologies.data.digest import Comparison
 
 PARTLY = Comparison((), compared=7, left_out=1, certain=True, left_out_fields=2)
 REHEARSED = {
-    "id": "b", "keys": 8, "up_seconds": 1, "rto_seconds": 2, "digest_keys": 7, "digest_left_out_keys": 1,
+    "id": "b", "method": "files", "keys": 8, "up_seconds": 1, "rto_seconds": 2, "digest_keys": 7, "digest_left_out_keys": 1,
     "digest_left_out_fields": 2,
 }  # fmt: skip
 

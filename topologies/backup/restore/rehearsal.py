@@ -1,4 +1,7 @@
-"""Rehearses a restore: into a temporary stack on a network of its own, which is used, measured and removed."""
+"""Rehearses a restore: into a temporary stack on a network of its own, which is used, measured and removed.
+
+The temporary stack has the shards of the real one, so the restore chooses the method that it would choose there.
+"""
 
 import secrets
 import time
@@ -11,10 +14,13 @@ import redis
 from topologies.backup.job.protocol import ImportKey, Record, Show
 from topologies.backup.job.run_job import run_job
 from topologies.backup.repository.manifest import Manifest
-from topologies.backup.restore.by_files import FileRestoreResult, restore_by_files
+from topologies.backup.restore.by_files import FileRestoreResult
 from topologies.backup.restore.digest_check import verify_digest
+from topologies.backup.restore.into_running_stack import restore
 from topologies.backup.restore.options import RestoreOptions
+from topologies.backup.restore.slot_layout import copy_slot_layout
 from topologies.backup.stack_backups import StackBackups
+from topologies.data.copy.copy_snapshots import CopyResult
 from topologies.docker.containers import owned_objects
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.network.remote_engine import require_local_engine
@@ -34,6 +40,12 @@ KEY_PURPOSE = "key rehearsal"
 ANY_STACK = "any"
 """A placeholder, because the stack's name is known only after the key is decrypted."""
 KEYS_TO_TRY = 200
+METHODS = {
+    "files": "by its files",
+    "streamed-files": "by its files, streamed as to several hosts",
+    "keys": "key by key",
+}
+"""How a backup can be restored: the values of `method` in the outcome, and their wording."""
 
 
 @contextmanager
@@ -63,7 +75,8 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     manifest = run_job(backups, Show(backup))
 
     engine = backups.access.inventory.engine if spec and backups.access else None
-    copied = copied_spec({**(spec or manifest.spec), "objectives": {}}, engine)
+    real_spec = spec or manifest.spec
+    copied = copied_spec({**real_spec, "objectives": {}}, engine)
     began = time.monotonic()
     try:
         with (
@@ -75,11 +88,15 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
             if manifest.digest is None:
                 verify_digest(backups, temporary.access.inventory, manifest, report)
                 manifest = run_job(backups, Show(manifest.id))  # with the digest of each shard
-            done = restore_by_files(backups, temporary.access, manifest, report, options=RestoreOptions(proof="digest"))
-            if done.unproven:
+            if backups.access:
+                copy_slot_layout(backups.access, temporary.access, report)
+            options = RestoreOptions(proof="files and digest", streams_files=bool(real_spec.get("hosts")))
+            restore_began = time.monotonic()
+            done = restore(backups, temporary.access, manifest, report, options=options)
+            if isinstance(done, FileRestoreResult) and done.unproven:
                 raise Undetermined(f"its data could not be compared with the digest: {done.unproven}")
+            outcome = _outcome(manifest, done, up_seconds, restore_seconds=time.monotonic() - restore_began)
             _use_as_application(temporary.access)
-            outcome = _outcome(manifest, done, up_seconds)
             limit = backups.settings.objectives.rto_seconds
             if limit and outcome["rto_seconds"] > limit:
                 raise CheckFailed(f"it took {outcome['rto_seconds']:.1f} s, backup.objectives.rto_seconds is {limit:g}")
@@ -92,18 +109,25 @@ def rehearse(backups: StackBackups, spec: Mapping[str, Any] | None, backup: str,
     return outcome
 
 
-def _outcome(manifest: Manifest, done: FileRestoreResult, up_seconds: float) -> dict[str, Any]:
+def _outcome(
+    manifest: Manifest, done: FileRestoreResult | CopyResult, up_seconds: float, restore_seconds: float
+) -> dict[str, Any]:
+    if isinstance(done, CopyResult):
+        method = "keys"
+        steps = {"fetched": done.loaded_seconds, "loaded": done.streamed_seconds, "open": restore_seconds}
+    else:
+        method = "streamed-files" if done.is_streamed else "files"
+        steps = {"fetched": done.fetched_seconds, "loaded": done.loaded_seconds, "open": done.open_seconds}
     return {
         "id": manifest.id,
+        "method": method,
         "keys": done.key_count,
         "digest_keys": done.comparison.compared if done.comparison else None,
         "digest_left_out_keys": done.comparison.left_out if done.comparison else None,
         "digest_left_out_fields": done.comparison.left_out_fields if done.comparison else None,
         "up_seconds": round(up_seconds, 3),
-        "fetched_seconds": round(done.fetched_seconds, 3),
-        "loaded_seconds": round(done.loaded_seconds, 3),
-        "open_seconds": round(done.open_seconds, 3),
-        "rto_seconds": round(up_seconds + done.open_seconds, 3),
+        **{f"{step}_seconds": round(seconds, 3) for step, seconds in steps.items()},
+        "rto_seconds": round(up_seconds + steps["open"], 3),
     }
 
 
