@@ -71,6 +71,7 @@ nav:
   - Keep the data:
       - State, and what to back up: state.md
       - Backups: guide/backup.md
+      - Restoring: guide/restore.md
       - Point-in-time recovery: guide/point-in-time.md
       - Load files of any Redis: guide/replay.md
       - Bring back lost writes: guide/kept.md

@@ -17,7 +17,7 @@ KEY_VERSION = 1
 KEY_ROUNDS = "600000"
 BYTE_ORDER_MARK = "\ufeff"
 CIPHER = ("openssl", "enc", "-aes-256-cbc", "-pbkdf2", "-iter", KEY_ROUNDS, "-a", "-pass", "env:PASSPHRASE")
-"""Plain OpenSSL, so that the key can be read without this toolkit (docs/guide/backup.md)."""
+"""Plain OpenSSL, so that the key can be read without this toolkit (docs/guide/restore.md)."""
 
 
 def export_key(job: JobContext, request: ExportKey) -> str:
