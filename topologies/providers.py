@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 _not_in_state: dict[str, Any] = {}
-"""Inputs kept out of Pulumi's state, keyed by a digest that is in it. They last for one Pulumi run."""
+"""Inputs kept out of Pulumi's state, keyed by a value that is in it. They last for one Pulumi run."""
 
 
 class _Provider(ResourceProvider):
@@ -387,51 +387,55 @@ def _trusted_by_sentinels(props: dict[str, Any]) -> str:
 class GateProvider(_Provider):
     """Waits until a node's container can be replaced without harm to the stack; see `operations/converge/replacement_gate.py`.
 
-    It runs when `revision` changes, a digest of everything that replaces the container. Other inputs: `node`, and `stack`
+    It runs when `is_due`: the program has found that the `container` of the `node` must be replaced. A due gate also gets `stack`
     (secret), JSON with `inventory`, `credentials`, the temporary replicas that join before (`surge`) with their `image`, nodes
     that are `leaving`, and `absent` Docker hosts; `moves` when the container is made again on another host. `stack` is not kept
     in Pulumi's state, which would grow with the square of the number of nodes. For the same reason only the first gate gets it:
-    `stack_of` is the revision of a gate that has the same. `is_missing` says that there is no container which could be replaced,
-    and `is_due` that it is not as planned: an interrupted update may have opened the gate, but not replaced the container.
+    `stack_of` is the container of a gate that has the same.
     """
 
     def check(self, _olds: dict[str, Any], _news: dict[str, Any]) -> CheckResult:
-        kept = {name: _news[name] for name in ("node", "revision")}
+        kept = {name: _news[name] for name in ("node", "container")}
         known = {name: value for name, value in _news.items() if name not in kept}
         if "stack_of" in known:
             known["stack"] = _not_in_state.get(known["stack_of"], {}).get("stack")
-        _not_in_state[_news["revision"]] = known
+        _not_in_state[_news["container"]] = known
         return CheckResult(kept, [])
 
     def create(self, props: dict[str, Any]) -> CreateResult:
+        _pass_gate(props)
         return CreateResult(id_=f"gate-{props['node']}", outs=props)
 
     def diff(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> DiffResult:
-        is_due = _not_in_state.get(_news["revision"], {}).get("is_due", False)
-        return DiffResult(changes=is_due or _olds.get("revision") != _news.get("revision"))
+        return DiffResult(changes=_is_due(_news))
 
     def update(self, _id: str, _olds: dict[str, Any], _news: dict[str, Any]) -> UpdateResult:
-        from topologies.operations.converge.replacement_gate import await_turn  # noqa: PLC0415
-        from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
-        from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
-
-        known = _not_in_state.get(_news["revision"], {})
-        if known.get("is_missing"):
-            return UpdateResult(outs=_news)
-        end_with_parent()
-        if not known.get("stack"):
-            raise CheckFailed(
-                f"{_news['node']} is replaced only in an update of the whole stack; run `pulumi up` without --target"
-            )
-        stack = json.loads(known["stack"])
-        if hosts := stack.get("absent"):
-            raise CheckFailed(
-                f"{_news['node']} is replaced only while all hosts answer: undo the change, or wait for {' and '.join(hosts)}"
-            )
-        leaving = [NodeEntry.model_validate(node) for node in stack.get("leaving", ())]
-        moves, surge = bool(stack.get("moves")), _surge(stack)
-        await_turn(_access(stack), _news["node"], lambda line: print(line, flush=True), surge, moves, leaving)
+        _pass_gate(_news)
         return UpdateResult(outs=_news)
+
+
+def _is_due(gate: dict[str, Any]) -> bool:
+    """A refresh compares the stored inputs without checking them first. Those of 0.7 and earlier name no container."""
+    return bool(_not_in_state.get(gate.get("container", ""), {}).get("is_due"))
+
+
+def _pass_gate(gate: dict[str, Any]) -> None:
+    if not _is_due(gate):
+        return
+    from topologies.operations.converge.replacement_gate import await_turn  # noqa: PLC0415
+    from topologies.stack.inventory import NodeEntry  # noqa: PLC0415
+    from topologies.stack.pulumi_cli.parent_process import end_with_parent  # noqa: PLC0415
+
+    end_with_parent()
+    name, known = gate["node"], _not_in_state[gate["container"]]
+    if not known.get("stack"):
+        raise CheckFailed(f"{name} is replaced only in an update of the whole stack; run `pulumi up` without --target")
+    stack = json.loads(known["stack"])
+    if hosts := stack.get("absent"):
+        raise CheckFailed(f"{name} is replaced only while all hosts answer: undo the change, or wait for {' and '.join(hosts)}")
+    leaving = [NodeEntry.model_validate(node) for node in stack.get("leaving", ())]
+    moves, surge = bool(stack.get("moves")), _surge(stack)
+    await_turn(_access(stack), name, lambda line: print(line, flush=True), surge, moves, leaving)
 
 
 def _surge(props: dict[str, Any]) -> "Surge | None":

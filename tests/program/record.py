@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from tests.program.test_components import plan_of, register
+from tests.program.test_components import Recorder, plan_of, register
 
 FOLDER = Path(__file__).resolve().parent / "recorded"
 TOPOLOGIES = ("standalone", "replication", "sentinel", "cluster")
@@ -17,9 +17,8 @@ NOT_RECORDED = ("uploads", "files", "digest", "inventory_json")
 """Configuration files: nothing that runs is made anew when they change."""
 
 
-def resources(topology: str) -> list[dict[str, Any]]:
-    """Every resource of a default stack: type, name and inputs, in a stable order; the provider's code is left out."""
-    recorder, _ = register(plan_of(topology))
+def recorded(recorder: Recorder) -> list[dict[str, Any]]:
+    """Every resource of a stack: type, name and inputs, in a stable order; the provider's code is left out."""
     found = [
         {"type": one.typ, "name": one.name, "inputs": {k: v for k, v in one.inputs.items() if is_recorded(k)}}
         for one in recorder.resources
@@ -35,7 +34,8 @@ def write(release: str) -> None:
     folder = FOLDER / release
     folder.mkdir(parents=True, exist_ok=True)
     for topology in TOPOLOGIES:
-        (folder / f"{topology}.json").write_text(json.dumps(resources(topology), indent=1, sort_keys=True) + "\n")
+        recorder, _ = register(plan_of(topology))
+        (folder / f"{topology}.json").write_text(json.dumps(recorded(recorder), indent=1, sort_keys=True) + "\n")
 
 
 if __name__ == "__main__":

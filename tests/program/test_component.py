@@ -15,6 +15,7 @@ from tests.program.test_components import CONTAINER, Recorder
 from topologies.docker.engine.engine_state import EngineState, FoundVolume
 from topologies.provision import component, program
 from topologies.provision.component import plain, stack_name
+from topologies.provision.preflight import survey
 
 IMAGES = {"redis-topologies/node:redis-8.0": "sha256:own", "redis-topologies/client:1": "sha256:client"}
 
@@ -23,10 +24,10 @@ IMAGES = {"redis-topologies/node:redis-8.0": "sha256:own", "redis-topologies/cli
 def engine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[None]:
     """An empty engine, and a local backend."""
     monkeypatch.setattr(program, "clients_of", lambda _hosts: {"local": None})
-    monkeypatch.setattr(program, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES))
+    monkeypatch.setattr(survey, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES))
     monkeypatch.setattr(program, "begin_generation", lambda *_: "")
     monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
-    monkeypatch.setattr(program, "with_unused_volumes", lambda _client, state, _plan: state)
+    monkeypatch.setattr(survey, "with_unused_volumes", lambda _client, state, _plan: state)
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     component._declared.clear()
     yield
@@ -116,7 +117,7 @@ def test_the_engine_in_the_configuration_must_be_that_of_the_environment() -> No
 def test_data_of_a_stack_from_another_backend_is_adopted_by_an_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     labels = {"redis-topologies.stack": "shop-dev-cache", "redis-topologies.owner": "c76dd7a375b9"}
     left = FoundVolume("redis-shop-dev-cache-node-1-data", labels)
-    monkeypatch.setattr(program, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES, volumes=(left,)))
+    monkeypatch.setattr(survey, "read_state", lambda *_: EngineState("unix:///engine", images=IMAGES, volumes=(left,)))
     with pytest.raises(pulumi.RunError, match=r'data=\{"adopt_owner": "c76dd7a375b9"\} adopts that'):
         declare(lambda: topologies.Standalone("cache").inventory)
     declare(lambda: topologies.Standalone("cache", data={"adopt_owner": "c76dd7a375b9"}).inventory)

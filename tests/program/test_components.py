@@ -9,11 +9,13 @@ import pulumi
 import pytest
 from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks
 
+from tests.existing import empty_host, hosts_after, image_id
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
 from topologies.provision.resources import topology as topology_module
 from topologies.provision.resources.node_resources import node_container
-from topologies.provision.resources.topology import Topology, TopologyArgs
+from topologies.provision.resources.topology import Topology
+from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.security.acl_rules import DATA_NODES
 from topologies.security.certificate_authority import new_authority
 from topologies.spec.fields.stack import Spec
@@ -62,6 +64,18 @@ def plan_of(topology: str, **fields: object) -> Plan:
     return make_plan(Spec.model_validate({"topology": topology, **fields}), "shop", addressing(7), "0123456789ab")
 
 
+def args_of(plan: Plan, standing: Sequence[str] = (), **changes: Any) -> TopologyArgs:
+    """The containers `standing` exist as planned, unless `changes` has other hosts."""
+    absent = changes.get("absent_hosts", ())
+    hosts = changes.pop("hosts", None) or hosts_after(plan, only=standing)
+    return TopologyArgs(
+        plan=plan,
+        hosts={host.docker_host: host for host in hosts if host.docker_host not in absent},
+        replacement_order=standing,
+        **{"agent_host": empty_host(plan, "local") if plan.spec.hosts else None, **changes},
+    )
+
+
 def register(plan: Plan, standing: tuple[str, ...] = (), **changes: Any) -> tuple[Recorder, dict[str, Any]]:
     """Run the component under mocks; returns what was registered and the resolved outputs. `changes` are more TopologyArgs."""
     recorder = Recorder()
@@ -71,7 +85,7 @@ def register(plan: Plan, standing: tuple[str, ...] = (), **changes: Any) -> tupl
     @pulumi.runtime.test  # type: ignore[untyped-decorator]
     def program() -> pulumi.Output[Any]:
         options = pulumi.ResourceOptions(transformations=[recorder.note_options])
-        topology = Topology("shop", TopologyArgs(plan=plan, existing=standing, **changes), options)
+        topology = Topology("shop", args_of(plan, standing, **changes), options)
         outputs = {"inventory": topology.inventory, "credentials": topology.credentials, "connection": topology.connection}
         return pulumi.Output.all(**outputs).apply(resolved.update)
 
@@ -247,18 +261,8 @@ def test_the_inventory_names_exact_version_and_image() -> None:
         "name": "redis",
         "version": "8.0.2",
         "image": "redis-topologies/node:redis-8.0",
-        "image_id": "sha256:feed",
+        "image_id": image_id("redis-topologies/node:redis-8.0"),
     }
-
-
-def test_a_gate_is_due_until_its_container_is_as_planned() -> None:
-    plan = plan_of("replication", replicas=2)
-    image = next(iter(register(plan)[0].of_type("Container").values()))["image"]
-    images = {"redis-shop-node-1": image, "redis-shop-node-2": "sha256:old"}
-    gates = register(plan, tuple(node.container for node in plan.nodes), images=images)[0].of_type("Gate")
-    assert {name: gate["is_due"] for name, gate in gates.items()} == {
-        "node-1-gate": False, "node-2-gate": True, "node-3-gate": True,
-    }  # fmt: skip
 
 
 def dependencies(plan: Plan, standing: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> dict[str, set[str]]:
@@ -273,10 +277,10 @@ def dependencies(plan: Plan, standing: tuple[str, ...], monkeypatch: pytest.Monk
 
     monkeypatch.setattr(topology_module, "Gate", WatchedGate)
 
-    def watch(plan: Plan, node: PlannedNode, *args: Any) -> Any:
-        waits = {resource._name for resource in args[3]}
+    def watch(plan: Plan, node: PlannedNode, **args: Any) -> Any:
+        waits = {resource._name for resource in args["depends_on"]}
         seen[node.name] = {name for wait in waits for name in ({wait} if wait not in gates else gates[wait] | {"gate"})}
-        return node_container(plan, node, *args)
+        return node_container(plan, node, **args)
 
     monkeypatch.setattr(topology_module, "node_container", watch)
     register(plan, standing)

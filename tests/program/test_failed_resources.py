@@ -9,8 +9,8 @@ import pytest
 from pulumi.runtime.mocks import MockMonitor
 from pulumi.runtime.proto import resource_pb2
 
-from tests.program.test_components import Recorder, plan_of
-from topologies.provision.resources.topology import Topology, TopologyArgs
+from tests.program.test_components import Recorder, args_of, plan_of
+from topologies.provision.resources.topology import Topology
 
 
 def ignore_unread_outputs(loop, context):
@@ -32,7 +32,7 @@ def update(monkeypatch, failing):
     async def program():
         asyncio.get_running_loop().set_exception_handler(ignore_unread_outputs)
         pulumi.runtime.set_mocks(recorder, project="redis-topologies", stack="shop", preview=False)
-        topology = Topology("shop", TopologyArgs(plan, existing=[node.container for node in plan.nodes]))
+        topology = Topology("shop", args_of(plan, [node.container for node in plan.nodes]))
         await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()}, return_exceptions=True)
         return await asyncio.gather(topology.connection.future(), return_exceptions=True)
 

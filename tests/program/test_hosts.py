@@ -5,6 +5,7 @@ import json
 import pytest
 from pulumi.runtime import MockResourceArgs
 
+from tests.existing import hosts_after
 from tests.program.test_components import PASSWORDS, plan_of, register
 from topologies.plan.nodes import Plan
 from topologies.providers import CredentialsProvider
@@ -75,7 +76,7 @@ def test_the_backup_agent_is_on_this_environments_engine_and_reaches_nodes_at_th
 def test_a_second_machine_gets_no_backup_agent_until_the_first_one_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     plan = plan_of("cluster", tls="required", hosts=HOSTS, backup={"schedule": "0 3 * * *"})
     first, second = (
-        {one.name: one for one in register(plan, agent_engine={"id": "of the image", "machine": f"{name}.example"})[0].resources}
+        {one.name: one for one in register(plan, agent_machine={"id": "of the image", "machine": f"{name}.example"})[0].resources}
         for name in ("one", "two")
     )
     old, new = (made["credentials"].inputs for made in (first, second))
@@ -103,7 +104,7 @@ def test_the_agent_gets_the_files_of_nodes_from_a_server_on_each_host() -> None:
 
 def test_an_absent_host_is_left_alone_and_the_network_goes_on_by_another(plan: Plan) -> None:
     containers = tuple(node.container for node in plan.nodes)
-    recorder, outputs = register(plan, containers, absent=("a",))
+    recorder, outputs = register(plan, containers, absent_hosts=("a",))
     made = {resource.name: resource for resource in recorder.resources}
     away = {node.name for node in plan.nodes if node.docker_host == "a"}
     assert away and not away & made.keys()
@@ -119,14 +120,15 @@ def test_a_gate_finds_nodes_where_they_are_until_they_have_moved(plan: Plan) -> 
     recorder, _ = register(
         plan,
         containers,
-        present={
+        hosts=hosts_after(plan, only=set(containers) - {first.container, second.container}),
+        current_addresses={
             node.name: {"docker_host": host, "host": HOSTS[host]["address"]} for node, host in ((first, "b"), (second, "c"))
         },
     )
     gates = {
         resource.name: json.loads(resource.inputs["stack"]["value"])
         for resource in recorder.resources
-        if resource.name.endswith("-gate")
+        if resource.name.endswith("-gate") and resource.inputs["is_due"]
     }
 
     def places(gate: str) -> tuple[str, ...]:

@@ -1,14 +1,16 @@
 """A stack made by an earlier release: this release must replace nothing of it that runs or holds data."""
 
+import dataclasses
 import json
-from functools import reduce
 from pathlib import Path
 from typing import Any
 
 import pytest
+from pydantic.alias_generators import to_camel
 
-from tests.program.record import FOLDER, resources
-from tests.program.test_components import plan_of, register
+from tests.existing import hosts_after
+from tests.program.record import FOLDER, recorded
+from tests.program.test_components import CONTAINER, plan_of, register
 from topologies.providers import ConvergenceProvider, CredentialsProvider
 from topologies.stack.program_state import COMPONENT_TYPE
 
@@ -41,20 +43,44 @@ def replaced(before: Found, after: Found) -> list[str]:
     return [*gone, *changed]
 
 
-def without_ignored(found: Found, topology: str) -> Found:
-    """Drop the inputs that this release lists in `ignore_changes`. Pulumi keeps their old values."""
-    recorder, _ = register(plan_of(topology))
-    for key in found.keys() & recorder.ignored.keys():
-        for path in recorder.ignored[key]:
-            *parents, name = path.split(".")
-            reduce(lambda inputs, parent: inputs.get(parent, {}), parents, found[key]).pop(name, None)
-    return found
+def inspection_of(inputs: dict[str, Any]) -> dict[str, Any]:
+    """What Docker shows of the container that the provider has created from these inputs."""
+    bindings = {
+        f"{port['internal']:g}/tcp": [{"HostIp": port["ip"], "HostPort": f"{port['external']:g}"}] for port in inputs["ports"]
+    }
+    return {
+        "Image": inputs["image"],
+        "State": {"Running": True},
+        "Config": {
+            "User": inputs["user"],
+            "Cmd": inputs["command"],
+            "StopTimeout": inputs["stopTimeout"],
+            "Labels": {entry["label"]: entry["value"] for entry in inputs["labels"]},
+        },
+        "HostConfig": {
+            "PortBindings": bindings,
+            "Ulimits": [{"Name": limit["name"], "Hard": limit["hard"]} for limit in inputs["ulimits"]],
+            "Sysctls": inputs["sysctls"],
+        },
+        "Mounts": [{"Name": volume["volumeName"], "Destination": volume["containerPath"]} for volume in inputs["volumes"]],
+    }
 
 
 @pytest.mark.parametrize("path", RECORDED, ids=lambda path: f"{path.parent.name}-{path.stem}")
 def test_this_release_replaces_nothing_of_a_stack_made_by_an_earlier_one(path: Path) -> None:
-    before, after = (without_ignored(by_name(found), path.stem) for found in (json.loads(path.read_text()), resources(path.stem)))
+    before, plan = by_name(json.loads(path.read_text())), plan_of(path.stem)
+    inspections = {node.container: inspection_of(before[CONTAINER, node.name]) for node in plan.nodes}
+    host = dataclasses.replace(hosts_after(plan)[0], inspections=inspections, images={plan.image: "sha256:feed"})
+
+    recorder, _ = register(plan, tuple(inspections), hosts=[host])
+
+    after = by_name(recorded(recorder))
+    for key, ignored in recorder.ignored.items():  # Pulumi keeps their old values
+        for inputs in (before.get(key, {}), after.get(key, {})):
+            for name in ignored:
+                inputs.pop(to_camel(name), None)
     assert replaced(before, after) == []
+    assert not [name for name, gate in recorder.of_type(":Gate").items() if gate["is_due"]]
 
 
 def test_every_topology_of_an_earlier_release_is_on_record() -> None:

@@ -45,11 +45,9 @@ PORT_LABEL = f"{LABEL_PREFIX}.port"
 """On each node that announces its published ports: its port for plaintext, which is the same on both sides."""
 FORWARDER_LABEL = f"{LABEL_PREFIX}.forwards-to"
 """On the container of a Compose service that leads to a stack: the name of that stack. Compose owns the container."""
-OPTIONS_LABEL = f"{LABEL_PREFIX}.options"
-"""A digest of a node's CPU limit, sysctls and the spec's labels; none without any of them."""
 ONE_HOP = {"net.ipv4.ip_default_ttl": "1"}
 """The Docker host does not forward the packets of such a container, so no other machine can complete a connection to it."""
-DEFAULT_FILES: int = LimitsSpec.model_fields["files"].default
+DEFAULT_LIMITS = LimitsSpec()
 
 
 @dataclass(frozen=True)
@@ -222,26 +220,18 @@ def image_of(spec: Spec) -> str:
 
 def _tried_settings_label(spec: Spec) -> dict[str, str]:
     """The label with a digest of the settings that were tried on a temporary server; none where that is not needed."""
-    raised = spec.limits.files > DEFAULT_FILES
+    raised = []
+    if spec.limits.files > DEFAULT_LIMITS.files:
+        raised.append(spec.limits.files)
+    if spec.limits.processes > DEFAULT_LIMITS.processes:
+        raised.append(spec.limits.processes)
     recent_eviction = [spec.memory.eviction] if spec.memory.eviction.endswith("-lrm") else []
     by_image = (*(spec.engine.modules or ()), *recent_eviction)
     if not (spec.parameters or spec.users or raised or by_image):
         return {}
-    more = (*((spec.limits.files,) if raised else ()), *((sorted(spec.users.items()),) if spec.users else ()))
+    more = (*raised, *((sorted(spec.users.items()),) if spec.users else ()))
     parts = (image_of(spec), sorted(spec.parameters.items()), *more, *by_image)
     return {PARAMETERS_LABEL: hashlib.sha256(repr(parts).encode()).hexdigest()[:16]}
-
-
-def _option_labels(own: Mapping[str, str], cpus: float | None, sysctls: Mapping[str, str]) -> dict[str, str]:
-    if not (own or cpus or sysctls):
-        return {}
-    options = repr((sorted(own.items()), cpus and float(cpus), sorted(sysctls.items())))
-    return {**own, OPTIONS_LABEL: hashlib.sha256(options.encode()).hexdigest()[:16]}
-
-
-def replacing_labels(labels: Mapping[str, str]) -> tuple[str | None, ...]:
-    """The labels of a node that stand for settings which only a new container can have."""
-    return labels.get(MODULES_LABEL), labels.get(OPTIONS_LABEL)
 
 
 def written_places(places: Mapping[Place, str]) -> str:
@@ -314,7 +304,7 @@ def make_plan(
             stop_timeout_seconds=spec.limits.stop_timeout_seconds,
             restart="unless-stopped" if sentinel else restart,
             labels={**base, f"{LABEL_PREFIX}.node": name, f"{LABEL_PREFIX}.shard": str(shard)}
-            | _option_labels(spec.labels, None if sentinel else spec.limits.cpus, sysctls)
+            | dict(spec.labels)
             | ({PORT_LABEL: str(port)} if announce else {})
             | ({MODULES_LABEL: ",".join(spec.engine.modules)} if spec.engine.modules and not sentinel else {}),
         )

@@ -13,7 +13,8 @@ import pulumi_docker as docker
 
 from topologies.errors import InvalidInput
 from topologies.plan.nodes import Plan
-from topologies.provision.program import Instance, prepare_spec, problems_in_sentences, require_this_engine
+from topologies.provision.preflight.survey import Instance
+from topologies.provision.program import as_pulumi_errors, prepare_spec, require_this_engine
 from topologies.provision.resources.as_deployed import spec_as_deployed
 from topologies.provision.resources.continuity import with_continuity
 from topologies.provision.resources.own_passwords import Arguments, own_password_inputs
@@ -52,7 +53,7 @@ class _Declared(Topology):
     def __init__(
         self, topology: str, name: str, fields: Mapping[str, Any], passwords: Passwords, opts: pulumi.ResourceOptions | None
     ) -> None:
-        with problems_in_sentences():
+        with as_pulumi_errors():
             project, pulumi_stack = pulumi.get_project(), pulumi.get_stack()
             self.stack = stack_name(project, pulumi_stack, name)
             sources, arguments = split_passwords(name, passwords)
@@ -158,7 +159,7 @@ class Cluster(_Declared):
 
 def require_engine_of_provider(address: str | None, name: str) -> None:
     """Fail the program if a docker.Provider in `opts` targets a different engine than the environment does."""
-    with problems_in_sentences():
+    with as_pulumi_errors():
         require_this_engine(address, f"the host of the docker.Provider for {name}")
 
 

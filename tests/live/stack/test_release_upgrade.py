@@ -104,18 +104,33 @@ def test_no_node_is_replaced(
 
 
 @pytest.mark.parametrize("version", cases(["0.7"], in_suite=["0.7"]))
-def test_a_cache_with_a_cpu_limit_keeps_its_nodes(release, tmp_path, pytestconfig):
-    spec = {"topology": "sentinel", "replicas": 1, "persistence": {"policy": "none"}, "limits": {"cpus": 1}}
+def test_a_cache_with_limits_keeps_its_containers_until_a_limit_changes(release, tmp_path, pytestconfig):
+    spec = {
+        "topology": "sentinel",
+        "replicas": 1,
+        "persistence": {"policy": "none"},
+        "limits": {"cpus": 1, "files": 15000},
+        "labels": {"team": "shop"},
+        "passwordless_login": True,
+        "backup": {"schedule": "0 3 1 1 *"},
+    }
     with throw_away_stack("release-cpus", spec, tmp_path, pytestconfig) as stack:
         stack.build_image()
         up_with(release, stack)
         written = fill(stack.access(), "before")
-        before = objects(stack.name)
+        before, agent = objects(stack.name), stack.container("backup-agent").id
 
         stack.up().ok()
         stack.up("--refresh").ok()
-
         assert objects(stack.name) == before
+        assert stack.container("backup-agent").id == agent
+
+        stack.write_spec(spec | {"limits": {"files": 15000}})
+        stack.up().ok()
+        after = objects(stack.name)
+        assert {name for name in before if after[name] != before[name]} == {
+            f"redis-{stack.name}-node-{number}" for number in (1, 2)
+        }
         assert lost(stack.access(), written) == []
 
 

@@ -11,9 +11,9 @@ from topologies.docker.containers.owned_objects import labels
 from topologies.docker.engine.engine_state import EngineState, FoundContainer
 from topologies.plan.nodes import Plan
 from topologies.provision import program
+from topologies.provision.preflight import survey
 from topologies.spec.fields.stack import Spec
 from topologies.spec.host_names import LOCAL_HOST
-from topologies.stack import absent_hosts
 from topologies.stack.spec_project import SpecStack
 
 
@@ -25,18 +25,20 @@ def planned(monkeypatch: pytest.MonkeyPatch, stack: str, spec: Spec, *found: Eng
     """The plan that the program makes of a spec; `found` are the engines of its hosts, and that of this environment."""
     plans: list[Plan] = []
 
-    def stop(plan: Plan, *_: Any) -> None:
-        plans.append(plan)
+    def stop(update: Any) -> None:
+        plans.append(update.plan)
         raise Planned
 
     states = {state.docker_host: state for state in found}
     monkeypatch.setattr(SpecStack, "spec_by", lambda *_: spec)
     monkeypatch.setattr(program, "lasting_owner", lambda *_: nullcontext("0123456789ab"))
     monkeypatch.setattr(program, "clients_of", lambda hosts: {name: states[name] for name in hosts or [LOCAL_HOST]})
-    monkeypatch.setattr(program, "read_state", lambda client, *_: client)
+    monkeypatch.setattr(survey, "_own_client", lambda: states[LOCAL_HOST])
+    monkeypatch.setattr(survey, "read_state", lambda client, *_: client)
+    monkeypatch.setattr(survey, "with_image_ids", lambda _client, state, _images: state)
     monkeypatch.setattr(program, "begin_generation", lambda *_: "")
     monkeypatch.setattr(program, "with_images", lambda spec, _stack, _clients, states, _report: (spec, states))
-    monkeypatch.setattr(program, "replaced_containers", stop)
+    monkeypatch.setattr(program, "refusals", stop)
     with pytest.raises(Planned):
         program.prepare(stack, {})
     return plans[0]
@@ -48,25 +50,6 @@ def test_everything_of_a_temporary_stack_carries_the_labels_by_which_it_is_remov
     plan = planned(monkeypatch, "shop-rehearsal-123456", Spec(topology="replication"), EngineState("unix:///engine"))
     for found in (plan.labels, plan.carrier_labels, *(node.labels for node in plan.nodes)):
         assert expected.items() <= found.items()
-
-
-def test_containers_are_replaced_while_a_drained_host_is_off(monkeypatch: pytest.MonkeyPatch) -> None:
-    hosts = {
-        name: {"docker": f"ssh://{name}", "address": f"10.0.0.{number}", "drained": name == "c"}
-        for number, name in enumerate("abc", start=1)
-    }
-    spec = Spec.model_validate({"topology": "cluster", "tls": "required", "hosts": hosts})
-    engines = [EngineState(f"ssh://{name}", docker_host=name) for name in "ab"]
-    monkeypatch.setenv(absent_hosts.VARIABLE, "c")
-    planned(monkeypatch, "shop", spec, *engines)
-
-    def reached(*_: Any) -> None:
-        raise Planned
-
-    monkeypatch.setattr(program, "replaced_containers", lambda *_: {"redis-shop-node-1-1"})
-    monkeypatch.setattr(program, "_with_details", reached)
-    with pytest.raises(Planned):
-        program.prepare("shop", {})
 
 
 def test_the_backup_agent_of_several_hosts_gets_a_port_that_is_free_here(monkeypatch: pytest.MonkeyPatch) -> None:

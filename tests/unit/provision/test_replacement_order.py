@@ -10,8 +10,7 @@ from topologies.docker.volumes.volume_files import was_primary
 from topologies.plan.addresses import addressing
 from topologies.plan.nodes import Plan, PlannedNode, make_plan
 from topologies.provision.preflight.existing_nodes import ShapeChange
-from topologies.provision.preflight.replacement_order import joining_problem, replaced_containers, replacement_order
-from topologies.provision.resources.node_resources import container_revision
+from topologies.provision.preflight.replacement_order import changes_engine, joining_problem, replacement_order
 from topologies.spec.fields.stack import Spec
 
 OLD, NEW, BROKEN = "sha256:old", "sha256:new", "sha256:broken"
@@ -64,17 +63,13 @@ def test_a_node_that_failed_to_come_back_is_replaced_before_any_other() -> None:
     assert order_of(plan, engine_with(plan, primaries, down="node-3-1"))[0] == "node-3-1"
 
 
-def test_only_containers_with_another_image_than_the_planned_one_are_replaced() -> None:
-    plan = plan_of("replication")
-    assert replaced_containers(plan, engine_with(plan, images={"node-2": NEW})) == {"redis-shop-node-1", "redis-shop-node-3"}
-
-
-def test_other_modules_replace_the_data_nodes_and_no_sentinel() -> None:
+def test_another_image_or_other_modules_are_another_engine() -> None:
     plan = plan_of("sentinel")
-    state = engine_with(plan, images=dict.fromkeys((node.name for node in plan.nodes), NEW))
-    with_module = plan_of("sentinel", engine={"modules": ["/own.so"]})
-    assert replaced_containers(plan, state) == frozenset()
-    assert replaced_containers(with_module, state) == {node.container for node in plan.data_nodes}
+    as_planned = engine_with(plan, images=dict.fromkeys((node.name for node in plan.nodes), NEW))
+    assert not changes_engine(plan, as_planned)
+    assert not changes_engine(plan_of("sentinel", limits={"cpus": 1}), as_planned)
+    assert changes_engine(plan, engine_with(plan, images={"node-2": NEW}))
+    assert changes_engine(plan_of("sentinel", engine={"modules": ["/own.so"]}), as_planned)
 
 
 def volumes_of(plan: Plan, unused: tuple[str, ...] = ()) -> tuple[FoundVolume, ...]:
@@ -120,14 +115,6 @@ def test_an_image_change_that_was_interrupted_between_two_containers_goes_on(top
 )
 def test_the_role_is_read_from_the_servers_own_file(topology: str, noted: str, expected: bool) -> None:
     assert was_primary(topology, noted) is expected
-
-
-def test_the_revision_changes_with_the_image_and_not_with_what_is_changed_in_place() -> None:
-    plan, larger = plan_of("cluster"), plan_of("cluster", memory={"maxmemory": "1gb"}, parameters={"hz": 20}, shards=5)
-    assert container_revision(plan, plan.nodes[0], OLD) == container_revision(larger, larger.nodes[0], OLD)
-    assert container_revision(plan, plan.nodes[0], OLD) != container_revision(plan, plan.nodes[0], NEW)
-    patient = plan_of("cluster", limits={"stop_timeout_seconds": 90})
-    assert container_revision(plan, plan.nodes[0], OLD) != container_revision(patient, patient.nodes[0], OLD)
 
 
 def test_a_node_on_a_host_with_another_image_store_has_not_failed() -> None:

@@ -17,8 +17,6 @@ from topologies.util.byte_sizes import MIB
 
 SET_BACK = ("memory", "CPUs", "restart policy", "networks")
 """Settings that can be changed on a running container, by hand and by the convergence."""
-FIXED = ("user", "open files", "processes", "stop timeout", "published ports", "owner", "TLS")
-"""Settings of the spec that only a new container can have, besides the image."""
 HARDENED = {
     "state": "running",
     "root file system": "read-only",

@@ -1,7 +1,6 @@
 """The container of a node, for Pulumi and for throwaway stacks. Pure.
 
-A change here replaces the nodes of every stack. `provision/resources/node_resources.py` must know of it, so that they go one at a
-time.
+A setting that changes here replaces the nodes, one at a time (`revision.py`). So a new one must be empty unless the spec sets it.
 """
 
 from topologies.docker.containers.container import MIB, ContainerDescription, HealthCheck, Mount, Port

@@ -6,7 +6,7 @@ import shutil
 import socket
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
@@ -263,13 +263,6 @@ def connect(endpoint: DockerEndpoint, timeout_seconds: int, is_chosen: bool = Fa
 
 
 @cache
-def is_podman(address: str) -> bool:
-    """Whether the engine at this address is Podman. False if it is unreachable: the code that uses the engine reports that."""
-    with suppress(Unreachable), closing(docker_client(address)) as client:
-        return isinstance(client.api, _Connection) and client.api.is_podman
-    return False
-
-
 def _refused_certificate(address: str, error: str) -> str:
     """The message for a failed verification, with OpenSSL's reason."""
     found = re.search(r"certificate verify failed: (.+?) \(_ssl\.c", error)

@@ -41,6 +41,7 @@ class FoundNetwork:
     subnets: tuple[str, ...]
     labels: Mapping[str, str]
     automatic: str | None = None
+    id: str = ""
 
 
 @dataclass(frozen=True)
@@ -83,6 +84,8 @@ class EngineState:
     primaries: frozenset[str] = frozenset()
     same_image: Mapping[str, str] = field(default_factory=dict)
     """Of several engines: an image's id on any of them -> its id in `images`. The ids differ between image stores."""
+    inspections: Mapping[str, Mapping[str, Any]] = field(default_factory=dict, repr=False)
+    """`docker inspect` of one stack's containers by their names, where that was read."""
 
 
 def read_state(
@@ -120,6 +123,7 @@ def read_state(
                 subnets=tuple(config["Subnet"] for config in (entry["IPAM"].get("Config") or ()) if config.get("Subnet")),
                 labels=entry.get("Labels") or {},
                 automatic=next((config.get("IPRange") for config in entry["IPAM"].get("Config") or ()), None) or None,
+                id=entry["Id"],
             )
             for entry in networks
         ),

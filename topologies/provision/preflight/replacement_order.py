@@ -1,18 +1,31 @@
-"""The order in which existing nodes are replaced, from the plan and from what exists on the engine. Pure."""
+"""Which existing nodes are replaced, and in which order, from the plan and from what exists on the engine. Pure."""
 
 from collections import Counter
+from collections.abc import Iterable
 
+from topologies.docker.containers.node_description import node_description
+from topologies.docker.containers.revision import is_outdated
 from topologies.docker.engine.engine_state import EngineState
-from topologies.plan.nodes import Plan, PlannedNode, replacing_labels
+from topologies.plan.nodes import MODULES_LABEL, Plan, PlannedNode
 from topologies.plan.stop_order import stop_order
 from topologies.provision.preflight.existing_nodes import ShapeChange
 
 
-def replaced_containers(plan: Plan, state: EngineState) -> frozenset[str]:
-    """Existing containers with another image, modules or options than planned. `state` is that of one engine."""
-    wanted = {node.container: (state.images.get(plan.image), replacing_labels(node.labels)) for node in plan.nodes}
-    found = {container.name: (container.image_id, replacing_labels(container.labels)) for container in state.containers}
-    return frozenset(name for name in found.keys() & wanted.keys() if found[name] != wanted[name])
+def outdated_nodes(plan: Plan, hosts: Iterable[EngineState]) -> frozenset[str]:
+    """The containers of nodes that must be replaced on the host where they are."""
+    outdated = set()
+    for host in hosts:
+        for node in plan.on_host(host.docker_host).nodes:
+            if is_outdated(node_description(plan, node), host):
+                outdated.add(node.container)
+    return frozenset(outdated)
+
+
+def changes_engine(plan: Plan, host: EngineState) -> bool:
+    """Whether a node on this Docker host runs another image or other modules than planned."""
+    planned = {node.container: (host.images.get(plan.image), node.labels.get(MODULES_LABEL)) for node in plan.nodes}
+    running = {found.name: (found.image_id, found.labels.get(MODULES_LABEL)) for found in host.containers}
+    return any(running[name] != planned[name] for name in running.keys() & planned.keys())
 
 
 def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
@@ -34,7 +47,7 @@ def replacement_order(plan: Plan, state: EngineState) -> tuple[str, ...]:
 
 
 def joining_problem(change: ShapeChange, state: EngineState) -> str | None:
-    """Why containers cannot be replaced in the same `up` in which nodes join; None when no node joins.
+    """Why image and modules cannot change in the same `up` in which nodes join; None when no node joins.
 
     A container is replaced only while the stack is as declared, but nodes join after the last replacement. A node whose volume
     was used is not new: its container was lost, or its replacement interrupted, and it comes back by itself.
@@ -45,6 +58,6 @@ def joining_problem(change: ShapeChange, state: EngineState) -> str | None:
     if not names:
         return None
     return (
-        f"{', '.join(names)} would join in the same `up` in which other containers get a new image, modules or options, and "
+        f"{', '.join(names)} would join in the same `up` in which other containers get a new image or modules, and "
         "that is possible only while the stack is as declared; undo one of the two changes, run `up`, then make it again"
     )

@@ -26,12 +26,13 @@ from topologies.docker.containers.container import (
     Mount,
     Port,
 )
+from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, Plan, PlannedNode
 from topologies.provision.resources.backup_agent_files import COMMAND, HEALTH, address, container_name
 from topologies.provision.resources.config_volume import config_files
 from topologies.provision.resources.container_resource import container_resource
-from topologies.provision.resources.docker_hosts import HostResources, own_engine, volume_labels
+from topologies.provision.resources.docker_hosts import HostResources, lasting_volume, named_image, own_engine
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.spec.ports_and_subnets import AGENT_METRICS_PORT
 
@@ -42,8 +43,10 @@ READ_NODE_FILES = ["DAC_READ_SEARCH"]
 def _own_config(
     plan: Plan,
     files: pulumi.Output[dict[str, str]],
+    *,
     engine: docker.Provider,
     image: docker.RemoteImage,
+    host: EngineState,
     parent: pulumi.Resource,
 ) -> tuple[str, pulumi.Resource]:
     """The configuration volume of an agent that runs apart from the nodes, and its files.
@@ -52,16 +55,16 @@ def _own_config(
     names differ from those there.
     """
     name = container_name(plan)
-    own = replace(plan, config_volume=f"{name}-config", carrier=f"{name}-carrier", carrier_labels=plan.labels)
+    own = replace(plan, image=CLIENT_IMAGE, config_volume=f"{name}-config", carrier=f"{name}-carrier", carrier_labels=plan.labels)
     opts = pulumi.ResourceOptions(parent=parent, provider=engine)
-    volume = docker.Volume(
-        plan.resource_name("backup-agent-config"), name=own.config_volume, labels=volume_labels(plan.labels), opts=opts
-    )
-    return own.config_volume, config_files(own, LOCAL_HOST, HostResources(engine, image, volume), files, parent)
+    volume = lasting_volume(plan.resource_name("backup-agent-config"), own.config_volume, plan.labels, opts)
+    return own.config_volume, config_files(own, LOCAL_HOST, HostResources(engine, image, volume, host), files, parent)
 
 
 def backup_agent(
     plan: Plan,
+    *,
+    host: EngineState,
     network: docker.Network,
     files: pulumi.Output[dict[str, str]],
     after: Sequence[pulumi.Resource],
@@ -74,22 +77,21 @@ def backup_agent(
     recovery. Docker chooses a unique hostname, because restic writes it into its locks and stacks may share a repository.
     """
     engine = own_engine(plan, guard, parent) if plan.spec.hosts else None
-    child = pulumi.ResourceOptions(parent=parent, provider=engine)
-    image = docker.RemoteImage(plan.resource_name("client-image"), name=CLIENT_IMAGE, keep_locally=True, opts=child)
+    image = named_image(plan.resource_name("client-image"), CLIENT_IMAGE, engine, parent)
     config_volume = plan.config_volume
     if engine:
-        config_volume, copied = _own_config(plan, files, engine, image, parent)
+        config_volume, copied = _own_config(plan, files, engine=engine, image=image, host=host, parent=parent)
         after = [*after, copied]
-    opts = pulumi.ResourceOptions(parent=parent, provider=engine, depends_on=list(after), delete_before_replace=True)
-    outputs = {CLIENT_IMAGE: image.image_id, plan.network: network.name}
-    return container_resource(plan.resource_name("backup-agent"), _description(plan, config_volume), outputs, opts)
+    opts = pulumi.ResourceOptions(parent=parent, provider=engine, depends_on=[*after, image])
+    description = agent_description(plan, config_volume)
+    return container_resource(plan.resource_name("backup-agent"), description, host, {plan.network: network.name}, opts)
 
 
 def node_mounts(nodes: Sequence[PlannedNode]) -> list[Mount]:
     return [Mount(node.volume, f"{NODES}/{node.name}") for node in nodes]
 
 
-def _description(plan: Plan, config_volume: str) -> ContainerDescription:
+def agent_description(plan: Plan, config_volume: str) -> ContainerDescription:
     settings, is_apart = plan.spec.backup, bool(plan.spec.hosts)
     mounts = [Mount(config_volume, CONFIG), Mount(home_volume(plan.stack), str(HOME), writable=True)]
     if source := repository_mount(plan.stack, settings):

@@ -45,7 +45,7 @@ def config_files(
     props: dict[str, Any] = {
         "stack": plan.stack,
         "volume": host.config.name,
-        "image": host.image.image_id,
+        "image": host.state.images[plan.image],
         "files": complete,
         "digest": complete.apply(digest),
         "carrier": _carrier(plan, docker_host, host, parent, guards).id,
@@ -62,7 +62,7 @@ def _carrier(
     return docker.Container(
         plan.shared_resource_name("carrier", docker_host),
         name=delayed(guards, plan.carrier),
-        image=host.image.image_id,
+        image=host.state.images[plan.image],
         entrypoints=["true"],
         start=False,
         must_run=False,
@@ -71,7 +71,11 @@ def _carrier(
         labels=label_args(plan.carrier_labels),
         volumes=[docker.ContainerVolumeArgs(volume_name=host.config.name, container_path=CONFIG)],
         opts=pulumi.ResourceOptions(
-            parent=parent, provider=host.provider, delete_before_replace=True, ignore_changes=["tmpfs", "logOpts", "ulimits"]
+            parent=parent,
+            provider=host.provider,
+            depends_on=[host.image],
+            delete_before_replace=True,
+            ignore_changes=["tmpfs", "logOpts", "ulimits"],
         ),
     )
 

@@ -1,7 +1,7 @@
 """Turns a container description into a Pulumi resource."""
 
-import hashlib
 from collections.abc import Mapping
+from typing import Any
 
 import pulumi
 import pulumi_docker as docker
@@ -14,23 +14,28 @@ from topologies.docker.containers.container import (
     ContainerDescription,
     HealthCheck,
 )
+from topologies.docker.containers.revision import REVISION_LABEL, is_outdated, revision
+from topologies.docker.containers.revival import networks_of
+from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.nodes import LABEL_PREFIX
-from topologies.provision.resources.docker_hosts import ignoring_on_podman, label_args
+from topologies.provision.resources.docker_hosts import label_args
+from topologies.provision.resources.ignored_inputs import all_inputs
 
-MISREPORTED_BY_PODMAN = ("capabilities", "securityOpts", "tmpfs", "ulimits", "sysctls", "logOpts")
+UPDATED_INPUTS = ("memory", "memory_swap", "cpu_shares", "restart", "must_run")
+"""The provider applies these to an existing container."""
 
 
 def container_resource(
     name: str,
     description: ContainerDescription,
+    host: EngineState,
     outputs: Mapping[str, pulumi.Input[str]],
     opts: pulumi.ResourceOptions,
-    has_ulimits: bool = False,
 ) -> docker.Container:
-    """Declare a running container. `outputs` replace the image, volume and network names, which creates the dependencies.
+    """Declare a running container. `outputs` replace the volume and network names, which creates the dependencies.
 
-    Adding or changing an input here replaces the nodes of every stack. The provider cannot limit `pids`, and removes anonymous
-    volumes with their container. `has_ulimits`: the container already has the declared ulimits (`present_ulimits.py`).
+    The provider can replace it only if `host` shows that it cannot stay. It then must, because the image or the revision differs.
+    The provider cannot limit `pids`, and removes anonymous volumes with their container.
     """
     if description.device_rules or description.oom_score or description.auto_remove or description.open_stdin:
         raise ValueError(f"the Pulumi resource {name} cannot have device_rules, oom_score, auto_remove or open_stdin")
@@ -49,13 +54,9 @@ def container_resource(
             selinux_relabel="z" if path else None,
         )
 
-    labels = dict(description.labels)
-    if (ignoring := ignoring_on_podman(opts, *MISREPORTED_BY_PODMAN)) is not opts:
-        # A real change of an ignored input must still replace the container, which then gets the new value.
-        ignored = repr((description.capabilities, description.tmpfs, description.ulimits, description.sysctls))
-        labels[f"{LABEL_PREFIX}.settings"] = hashlib.sha256(ignored.encode()).hexdigest()[:16]
-    # The engine merges its own defaults into these two, and the provider would replace the container on every update.
-    merged = ["logOpts", "ulimits"] if has_ulimits or not description.ulimits else ["logOpts"]
+    ignored = all_inputs(docker.ContainerArgs, but=UPDATED_INPUTS) if _stays(description, host) else []
+    # The new container has the name and address of the old one.
+    replacing = pulumi.ResourceOptions(ignore_changes=ignored, delete_before_replace=True)
     network = docker.ContainerNetworksAdvancedArgs(
         name=resolved(description.network), ipv4_address=description.address, aliases=list(description.aliases) or None
     )
@@ -63,11 +64,11 @@ def container_resource(
         name,
         name=description.name,
         hostname=description.hostname,
-        image=resolved(description.image),
+        image=host.images[description.image],
         entrypoints=list(description.command[:1]),
         command=list(description.command[1:]),
         envs=[f"{key}={value}" for key, value in description.environment.items()] or None,
-        labels=label_args(labels),
+        labels=label_args({**description.labels, REVISION_LABEL: revision(description)}),
         user=description.user,
         init=True,
         read_only=not description.writable_image,
@@ -81,7 +82,7 @@ def container_resource(
             docker.ContainerPortArgs(internal=port.inside, external=port.outside or None, ip=port.address, protocol="tcp")
             for port in description.ports
         ],
-        hosts=[docker.ContainerHostArgs(host=host, ip=ip) for host, ip in description.extra_hosts.items()] or None,
+        hosts=[docker.ContainerHostArgs(host=alias, ip=ip) for alias, ip in description.extra_hosts.items()] or None,
         memory=description.memory_mib,
         memory_swap=description.memory_mib,
         cpu_shares=description.cpu_shares,
@@ -97,8 +98,30 @@ def container_resource(
         healthcheck=_health_check(description.health) if description.health else None,
         must_run=True,
         wait=False,
-        opts=pulumi.ResourceOptions.merge(ignoring, pulumi.ResourceOptions(ignore_changes=merged)),
+        opts=opts.merge(replacing),
     )
+
+
+def _stays(description: ContainerDescription, host: EngineState) -> bool:
+    """Whether the container exists as described, and can serve without being replaced."""
+    inspection = host.inspections.get(description.name or "")
+    if inspection is None or is_outdated(description, host):
+        return False
+    is_node = f"{LABEL_PREFIX}.node" in description.labels
+    if is_node and inspection["State"]["Running"]:
+        return True  # it may have data in memory alone, and the convergence puts it back into its network
+    return _is_in_network(description.network, inspection, host)
+
+
+def _is_in_network(name: str, inspection: Mapping[str, Any], host: EngineState) -> bool:
+    """A stopped container may refer to a removed network of that name, and then cannot start."""
+    if name in (NO_NETWORK, DEFAULT_NETWORK):
+        return True
+    attachment = networks_of(inspection).get(name)
+    network = next((network for network in host.networks if network.name == name), None)
+    if attachment is None or network is None:
+        return False
+    return attachment.get("NetworkID") in (network.id, name, "", None)  # Podman gives the name
 
 
 def _health_check(health: HealthCheck) -> docker.ContainerHealthcheckArgs:

@@ -13,7 +13,7 @@ from topologies.docker.state.state_guard import StateGuard
 from topologies.errors import InvalidInput, ToolkitError, Unreachable
 from topologies.provision.resources.as_deployed import settings_as_deployed
 from topologies.provision.resources.running_program import running_home
-from topologies.provision.resources.topology import TopologyArgs
+from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.remedies import Remedy, advised
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack import deployed_settings, kept
@@ -25,7 +25,7 @@ from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.stack_config import StackConfig
 
 
-def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClient], change: str) -> str:
+def begin_generation(stack: str, owner: str, clients: Iterable[docker.DockerClient], change: str) -> str:
     """The generation of this update; empty in a program that cannot read its own state. Raises OlderState.
 
     Pulumi lets the program exit after the last step, so that is when the Docker hosts get their copy of the state.
@@ -37,7 +37,7 @@ def begin_generation(stack: str, owner: str, engines: Iterable[docker.DockerClie
         home.export()
     except (NoStack, NoPassphrase):  # an inline program gets neither the backend nor the passphrase of its workspace
         return ""
-    guard = StateGuard(home, stack, owner, engines)
+    guard = StateGuard(home, stack, owner, clients)
     generation = guard.require_current(change)
     if not pulumi.runtime.is_dry_run():
         atexit.register(guard.save, generation)
@@ -63,7 +63,7 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
             values = settings_as_deployed(stack, values)
         args = replace(args, settings=Deployed(values=values, file=StackConfig(stack, home.workspace.folder).file_id()))
     is_unformed = bool(args.generation) and kept.CONVERGENCE_TYPE not in kept.types_in_state(home, stack)
-    if not is_unformed and (args.existing or not (args.has_kept_data or args.settings)):
+    if not is_unformed and (args.replacement_order or not (args.has_kept_data or args.settings)):
         return args
     record, in_state = _remains(home, stack, args.has_kept_data)
     if kept.CONVERGENCE_TYPE in in_state:  # only its containers were removed; a record is from an earlier `down`
@@ -75,7 +75,7 @@ def with_continuity(args: TopologyArgs, settings: Settings | None = None) -> Top
             f"the volumes that stack {stack} kept when it went down are gone, so it starts empty, with new passwords. If it has "
             f"a backup, `{Remedy.RESTORE(stack).command()}` brings that back"
         )
-    if args.existing:  # an `up` has failed after it created them
+    if args.replacement_order:  # an `up` has failed after it created them
         return args
     has_passwords = kept.CREDENTIALS_TYPE in in_state  # after an interrupted `up` or `down`
     if record and args.settings and not has_passwords:

@@ -1,31 +1,22 @@
 """The per-host resources of a stack (provider, image, configuration volume), and its network."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 import pulumi
 import pulumi_docker as docker
 
-from topologies.docker.engine.docker_client import SSH, address_of, is_local, is_podman
+from topologies.docker.engine.docker_client import SSH, address_of, is_local
+from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.nodes import Plan
+from topologies.provision.resources.ignored_inputs import all_inputs
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.pulumi_cli.workspace import EMPTY_VARIABLE
 from topologies.util.ssh.destination import parse_address, read_config, ssh_options
 
 
-def ignoring_on_podman(opts: pulumi.ResourceOptions, *inputs: str) -> pulumi.ResourceOptions:
-    """Ignore changes to `inputs` on Podman. It misreports them, so the provider would replace the resource on every update."""
-    if opts.provider is not None or not is_podman(address_of()):
-        return opts
-    return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(ignore_changes=list(inputs)))
-
-
 def label_args(labels: Mapping[str, str]) -> list[docker.ContainerLabelArgs]:
     return [docker.ContainerLabelArgs(label=name, value=value) for name, value in sorted(labels.items())]
-
-
-def volume_labels(labels: Mapping[str, str]) -> list[docker.VolumeLabelArgs]:
-    return [docker.VolumeLabelArgs(label=name, value=value) for name, value in sorted(labels.items())]
 
 
 async def delayed(earlier: Sequence[pulumi.Resource], value: str) -> str:
@@ -57,21 +48,40 @@ async def _has_succeeded(resource: pulumi.Resource) -> bool:
 
 @dataclass(frozen=True)
 class HostResources:
-    """A Docker host in Pulumi. Without a `provider` it is the engine that this environment uses."""
+    """A Docker host in Pulumi. Without a `provider` it is the engine that this environment uses.
+
+    `state` is what existed on it when the update began, with the ids of the stack's images.
+    """
 
     provider: docker.Provider | None
     image: docker.RemoteImage
     config: docker.Volume
+    state: EngineState
+
+
+def named_image(name: str, image: str, provider: docker.Provider | None, parent: pulumi.Resource) -> docker.RemoteImage:
+    """The resource that shows the name of an image in previews.
+
+    Containers get the id from `EngineState.images` instead, because this resource keeps the old id when a tag moves.
+    """
+    return docker.RemoteImage(name, name=image, keep_locally=True, opts=pulumi.ResourceOptions(parent=parent, provider=provider))
+
+
+def lasting_volume(name: str, volume: str, labels: Mapping[str, str], opts: pulumi.ResourceOptions) -> docker.Volume:
+    """A volume that is never replaced, whatever differs, such as the labels of an adopted one."""
+    unchanging = pulumi.ResourceOptions(ignore_changes=all_inputs(docker.VolumeArgs))
+    label_list = [docker.VolumeLabelArgs(label=label, value=value) for label, value in sorted(labels.items())]
+    return docker.Volume(name, name=volume, labels=label_list, opts=opts.merge(unchanging))
 
 
 def host_resources(
-    plan: Plan, absent: Collection[str], guard: pulumi.Resource, parent: pulumi.Resource
+    plan: Plan, states: Mapping[str, EngineState], guard: pulumi.Resource, parent: pulumi.Resource
 ) -> Mapping[str, HostResources]:
-    """Provider, node image and configuration volume of each Docker host that is not `absent`, by its name.
+    """Provider, node image and configuration volume of each Docker host that has a state, by its name.
 
     With `hosts` in the spec, they wait for the `guard`, which refuses to move nodes.
     """
-    return {name: _host_resources(plan, name, guard, parent) for name in plan.docker_hosts if name not in absent}
+    return {name: _host_resources(plan, states[name], guard, parent) for name in plan.docker_hosts if name in states}
 
 
 def _provider(plan: Plan, name: str, host: str, guard: pulumi.Resource, parent: pulumi.Resource) -> docker.Provider:
@@ -96,35 +106,31 @@ def _provider_for(name: str, address: str, opts: pulumi.ResourceOptions) -> dock
     return docker.Provider(name, host=address, ssh_opts=ssh_options(config), opts=opts)
 
 
-def _host_resources(plan: Plan, name: str, guard: pulumi.Resource, parent: pulumi.Resource) -> HostResources:
+def _host_resources(plan: Plan, state: EngineState, guard: pulumi.Resource, parent: pulumi.Resource) -> HostResources:
+    name = state.docker_host
     provider = None
     if name in plan.spec.hosts:
         provider = _provider(plan, plan.shared_resource_name("host", name), name, guard, parent)
-    return HostResources(
-        provider,
-        docker.RemoteImage(
-            plan.shared_resource_name("image", name),
-            name=plan.image,
-            keep_locally=True,
-            opts=pulumi.ResourceOptions(parent=parent, provider=provider),
-        ),
-        docker.Volume(
-            plan.shared_resource_name("config", name),
-            name=plan.config_volume,
-            labels=volume_labels(plan.labels),
-            opts=pulumi.ResourceOptions(parent=parent, provider=provider, ignore_changes=["labels"]),
-        ),
-    )
+    image = named_image(plan.shared_resource_name("image", name), plan.image, provider, parent)
+    opts = pulumi.ResourceOptions(parent=parent, provider=provider)
+    config = lasting_volume(plan.shared_resource_name("config", name), plan.config_volume, plan.labels, opts)
+    return HostResources(provider, image, config, state)
 
 
-def stack_network(plan: Plan, present: str, guard: pulumi.Resource, parent: pulumi.Resource) -> docker.Network:
+def stack_network(
+    plan: Plan, states: Mapping[str, EngineState], guard: pulumi.Resource, parent: pulumi.Resource
+) -> docker.Network:
     """A bridge on one Docker engine, or an overlay network of the swarm that several hosts share.
 
-    The overlay has its own provider, which can point at any `present` host: changing providers would replace the network.
+    The overlay has its own provider, which can point at any host that answers: changing providers would replace the network.
     """
     provider = None
     if plan.spec.hosts:
-        provider = _provider(plan, plan.resource_name("swarm"), present, guard, parent)
+        provider = _provider(plan, plan.resource_name("swarm"), min(states), guard, parent)
+    # `conflicts.py` refuses another subnet while the stack has containers.
+    networks = [network for state in states.values() for network in state.networks]
+    stays = any(network.name == plan.network and plan.subnet in network.subnets for network in networks)
+    ignored = all_inputs(docker.NetworkArgs) if stays else []
     return docker.Network(
         plan.resource_name("network"),
         name=plan.network,
@@ -132,6 +138,5 @@ def stack_network(plan: Plan, present: str, guard: pulumi.Resource, parent: pulu
         attachable=True if plan.spec.hosts else None,
         ipam_configs=[docker.NetworkIpamConfigArgs(subnet=plan.subnet, gateway=plan.gateway, ip_range=plan.automatic_addresses)],
         labels=[docker.NetworkLabelArgs(label=key, value=value) for key, value in sorted(plan.labels.items())],
-        # `conflicts.py` refuses another subnet for running nodes.
-        opts=ignoring_on_podman(pulumi.ResourceOptions(parent=parent, provider=provider), "ipamConfigs", "ipamOptions"),
+        opts=pulumi.ResourceOptions(parent=parent, provider=provider, ignore_changes=ignored),
     )

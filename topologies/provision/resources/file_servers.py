@@ -15,7 +15,7 @@ from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
 from topologies.provision.resources.backup_agent import READ_NODE_FILES, node_mounts
 from topologies.provision.resources.backup_agent_files import SERVE_FILES, file_server_code
 from topologies.provision.resources.container_resource import container_resource
-from topologies.provision.resources.docker_hosts import HostResources
+from topologies.provision.resources.docker_hosts import HostResources, named_image
 
 
 def file_servers(
@@ -28,12 +28,7 @@ def file_servers(
 def _file_server(
     plan: Plan, docker_host: str, host: HostResources, after: Sequence[pulumi.Resource], parent: pulumi.Resource
 ) -> docker.Container:
-    image = docker.RemoteImage(
-        plan.shared_resource_name("client-image", docker_host),
-        name=CLIENT_IMAGE,
-        keep_locally=True,
-        opts=pulumi.ResourceOptions(parent=parent, provider=host.provider),
-    )
+    image = named_image(plan.shared_resource_name("client-image", docker_host), CLIENT_IMAGE, host.provider, parent)
     release = hashlib.sha256(file_server_code().encode()).hexdigest()[:16]  # new code replaces the container
     description = ContainerDescription(
         image=CLIENT_IMAGE,
@@ -48,6 +43,6 @@ def _file_server(
         memory_mib=MEMORY_MIB,
         restart="unless-stopped",
     )
-    opts = pulumi.ResourceOptions(parent=parent, provider=host.provider, depends_on=list(after), delete_before_replace=True)
+    opts = pulumi.ResourceOptions(parent=parent, provider=host.provider, depends_on=[*after, image])
     name = plan.shared_resource_name("file-server", docker_host)
-    return container_resource(name, description, {CLIENT_IMAGE: image.image_id}, opts)
+    return container_resource(name, description, host.state, {}, opts)

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from typing import Any
 
 import pulumi
-import pulumi_docker as docker
 from pulumi.dynamic import Resource
 
 from topologies.docker.containers.container import DEFAULT_NETWORK, ContainerDescription, Mount, Port
@@ -17,7 +16,7 @@ from topologies.plan.addresses import addressing_of
 from topologies.plan.nodes import CLIENT_IMAGE, Plan
 from topologies.providers import MonitoringProvider
 from topologies.provision.resources.container_resource import container_resource
-from topologies.provision.resources.docker_hosts import HostResources
+from topologies.provision.resources.docker_hosts import HostResources, named_image
 from topologies.spec.fields.monitoring import MonitoringSettings
 from topologies.spec.ports_and_subnets import DISK_OCTET
 
@@ -65,8 +64,7 @@ def describe_disk_reporter(plan: Plan, docker_host: str) -> ContainerDescription
 
 
 def _report_disk(plan: Plan, docker_host: str, host: HostResources, parent: pulumi.Resource) -> None:
-    opts = pulumi.ResourceOptions(parent=parent, provider=host.provider, delete_before_replace=True)
-    name = plan.shared_resource_name("disk-reporter-image", docker_host)
-    image = docker.RemoteImage(name, name=CLIENT_IMAGE, keep_locally=True, opts=opts)
+    image = named_image(plan.shared_resource_name("disk-reporter-image", docker_host), CLIENT_IMAGE, host.provider, parent)
+    opts = pulumi.ResourceOptions(parent=parent, provider=host.provider, depends_on=[image])
     description = describe_disk_reporter(plan, docker_host)
-    container_resource(plan.shared_resource_name("disk-reporter", docker_host), description, {CLIENT_IMAGE: image.image_id}, opts)
+    container_resource(plan.shared_resource_name("disk-reporter", docker_host), description, host.state, {}, opts)

@@ -15,7 +15,7 @@ from topologies.docker.containers.container_code import bootstrap, pack
 from topologies.plan.config_files import CONFIG
 from topologies.plan.nodes import CLIENT_IMAGE, LABEL_PREFIX, Plan
 from topologies.provision.resources.container_resource import container_resource
-from topologies.provision.resources.docker_hosts import HostResources
+from topologies.provision.resources.docker_hosts import HostResources, named_image
 from topologies.servers.announcements import announced_operation
 from topologies.spreader import agent
 from topologies.stack.inventory import Inventory, parse_access
@@ -41,9 +41,8 @@ def spreaders(
     """Declare a spreader on each host with nodes."""
     release = hashlib.sha256(_code().encode()).hexdigest()[:16]  # new code replaces the container
     for name in plan.hosts_with_nodes(hosts):
-        on_host = pulumi.ResourceOptions(parent=parent, provider=hosts[name].provider)
-        image_name = plan.shared_resource_name(f"{SPREADER}-image", name)
-        image = docker.RemoteImage(image_name, name=CLIENT_IMAGE, keep_locally=True, opts=on_host)
+        host = hosts[name]
+        image = named_image(plan.shared_resource_name(f"{SPREADER}-image", name), CLIENT_IMAGE, host.provider, parent)
         description = ContainerDescription(
             image=CLIENT_IMAGE,
             command=["python3", "-c", bootstrap(agent.__name__, f"pathlib.Path('{CONFIG}/{agent.CODE}').read_text()"), name],
@@ -54,9 +53,8 @@ def spreaders(
             memory_mib=MEMORY_MIB,
             restart="unless-stopped",
         )
-        opts = on_host.merge(pulumi.ResourceOptions(depends_on=[after, hosts[name].config], delete_before_replace=True))
-        inputs = {CLIENT_IMAGE: image.image_id, plan.network: network.name}
-        container_resource(plan.shared_resource_name(SPREADER, name), description, inputs, opts)
+        opts = pulumi.ResourceOptions(parent=parent, provider=host.provider, depends_on=[after, host.config, image])
+        container_resource(plan.shared_resource_name(SPREADER, name), description, host.state, {plan.network: network.name}, opts)
 
 
 def _code() -> str:

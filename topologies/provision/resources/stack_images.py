@@ -1,6 +1,6 @@
 """Provides every image that a stack needs before its plan is made, so that all checks see the real ones."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -22,18 +22,21 @@ from topologies.util.progress import Report
 def with_images(
     spec: Spec, stack: str, clients: Mapping[str, Any], states: Sequence[EngineState], report: Report
 ) -> tuple[Spec, tuple[EngineState, ...]]:
-    """Provide all images. Returns the spec with its engine resolved, and the states with the node image added.
+    """Provide all images. Returns the spec with its engine resolved, and the states with the ids of the images.
 
     Raises Unreachable and InvalidInput.
     """
     former = former_engine(spec, stack, clients, states, report) or _deployed_engine(stack)
     spec = with_engine(spec, stack, clients, report, former)
-    _provide_helpers(spec, clients, report)
-    image = image_of(spec)
-    return spec, tuple(
-        replace(state, images={**state.images, image: clients[state.docker_host].api.inspect_image(image)["Id"]})
-        for state in states
-    )
+    _provide_on_own_engine(spec, clients, report)
+    images = [image_of(spec), *_provide_beside_nodes(spec, clients, report)]
+    return spec, tuple(with_image_ids(clients[state.docker_host], state, images) for state in states)
+
+
+def with_image_ids(client: Any, state: EngineState, images: Iterable[str]) -> EngineState:
+    """Add images to the state under the names that we use. The engine resolves digests, `latest` and Podman's `localhost/`."""
+    ids = {image: client.api.inspect_image(image)["Id"] for image in images}
+    return replace(state, images={**state.images, **ids})
 
 
 def _deployed_engine(stack: str) -> FormerEngine | None:
@@ -52,14 +55,21 @@ def _deployed_engine(stack: str) -> FormerEngine | None:
     return FormerEngine(release(engine["name"], version), engine["image"], tuple(engine.get("modules", ())))
 
 
-def _provide_helpers(spec: Spec, clients: Mapping[str, Any], report: Report) -> None:
-    """Provide the client, monitoring and endpoint images. The agent and monitoring always use the environment's engine."""
-    here = {CLIENT_IMAGE: spec.backup.needs_agent, MONITORING_IMAGE: spec.monitoring is not None}
-    beside_nodes = {CLIENT_IMAGE: bool(spec.hosts), ENDPOINT_IMAGE: spec.endpoint is not None}
-    for image in (image for image, is_needed in here.items() if is_needed):
-        provide_image(clients.get(LOCAL_HOST) or docker_client(LOCAL_HOST), image, report)
-    for image in (image for image, is_needed in beside_nodes.items() if is_needed):
+def _provide_on_own_engine(spec: Spec, clients: Mapping[str, Any], report: Report) -> None:
+    """The backup agent and monitoring always use the environment's engine."""
+    needed = {CLIENT_IMAGE: spec.backup.needs_agent, MONITORING_IMAGE: spec.monitoring is not None}
+    for image, is_needed in needed.items():
+        if is_needed:
+            provide_image(clients.get(LOCAL_HOST) or docker_client(LOCAL_HOST), image, report)
+
+
+def _provide_beside_nodes(spec: Spec, clients: Mapping[str, Any], report: Report) -> list[str]:
+    """Provide the images of the containers that run on the nodes' hosts, and return their names."""
+    needed = {CLIENT_IMAGE: bool(spec.hosts) or spec.backup.needs_agent, ENDPOINT_IMAGE: spec.endpoint is not None}
+    images = [image for image, is_needed in needed.items() if is_needed]
+    for image in images:
         if spec.hosts:
             provide_on_hosts([spec.hosts[name].docker for name in clients], image, report)
         else:
             provide_image(clients[LOCAL_HOST], image, report)
+    return images

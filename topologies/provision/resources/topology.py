@@ -4,13 +4,11 @@ All topologies share one component type, so that a stack can change its topology
 the classes for programs.
 """
 
-import json
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
-from operator import ne
 from pathlib import Path
 from typing import Any
 
@@ -22,7 +20,6 @@ from topologies.endpoint.files import endpoint_files
 from topologies.plan import outputs
 from topologies.plan.certificates import NodeCertificates, certified_names
 from topologies.plan.config_files import files_on_host, stack_files
-from topologies.plan.endpoints import planned_endpoints
 from topologies.plan.nodes import Plan, PlannedNode
 from topologies.providers import (
     CertificatesProvider,
@@ -35,16 +32,14 @@ from topologies.providers import (
 from topologies.provision.resources.config_volume import config_files, digest
 from topologies.provision.resources.docker_hosts import HostResources, delayed, host_resources, stack_network
 from topologies.provision.resources.endpoint import endpoint_containers
-from topologies.provision.resources.node_resources import container_revision, data_volume, node_container
+from topologies.provision.resources.node_resources import data_volume, node_container
 from topologies.provision.resources.own_passwords import announce_grace
 from topologies.provision.resources.primary import published_primary
+from topologies.provision.resources.topology_args import TopologyArgs
 from topologies.security.acl_rules import user_names
 from topologies.security.password_generations import with_server_hashes
-from topologies.security.rotation_phases import NO_ROTATIONS, Rotations
 from topologies.servers.tls_handshake import fingerprint
-from topologies.spec.fields.monitoring import MonitoringSettings
-from topologies.stack.deployed_settings import Deployed
-from topologies.stack.inventory import NodeEntry
+from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.program_state import COMPONENT_TYPE
 from topologies.stack.stack_config import StackConfig
 
@@ -128,68 +123,6 @@ class Restoration(Resource, module="redis", name="Restoration"):
         super().__init__(RestorationProvider(), name, {**props, "outcome": None}, opts)
 
 
-@dataclass(frozen=True)
-class TopologyArgs:
-    """The plan of a stack, with facts about what already exists.
-
-    `existing` are the existing containers in replacement order; new ones start at once. `images` has the image of those that
-    otherwise match the plan. `leaving` are running nodes that are no longer planned. `shards` is the last `up`'s target shard
-    count. `rotations` are past and ongoing password and certificate rotations. `absent` are unreachable Docker hosts. `present`
-    has the nodes' current addresses where they differ from the plan (existing_nodes.py). `agent_engine` is where a multi-host
-    stack's backup agent runs. `has_volumes`: a data volume exists. `has_kept_data`: one has been used before. `generation` is
-    this update's (`stack/generation.py`). `receivers` replace those of a spec whose secrets are masked. `passwords` are the
-    inputs from `own_passwords.py`.
-
-    `continuity.py` adds the full name of the `pulumi_stack`, the `settings` of a checkout, the `kept_secrets`, and whether
-    the stack `was_down` with its data on those volumes.
-    """
-
-    plan: Plan
-    existing: Sequence[str] = ()
-    leaving: Sequence[NodeEntry] = ()
-    shards: int | None = None
-    rotations: Rotations = NO_ROTATIONS
-    absent: Sequence[str] = ()
-    present: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    agent_engine: Mapping[str, str] = field(default_factory=dict)
-    images: Mapping[str, str] = field(default_factory=dict)
-    has_kept_data: bool = False
-    has_volumes: bool = False
-    was_down: bool = False
-    lowers_memory: bool = False
-    pulumi_stack: str = ""
-    settings: Deployed | None = None
-    kept_secrets: Mapping[str, Any] = field(default_factory=dict, repr=False)
-    generation: str = ""
-    receivers: MonitoringSettings | None = None
-    passwords: Mapping[str, Any] = field(default_factory=dict, repr=False)
-    with_ulimits: frozenset[str] = frozenset()
-    """Nodes and endpoints whose containers have the declared ulimits."""
-
-    def kept(self, *names: str) -> pulumi.Output[str] | None:
-        """Some of the kept secrets as an input; None without any."""
-        found = {name: self.kept_secrets[name] for name in names if name in self.kept_secrets}
-        return pulumi.Output.secret(json.dumps(found)) if found else None
-
-    @property
-    def absence(self) -> dict[str, list[str]]:
-        """The `absent` input: unreachable hosts with nodes or an endpoint. Empty in ordinary updates."""
-        with_endpoint = {entry.docker_host for entry in planned_endpoints(self.plan)}.intersection(self.absent)
-        hosts = sorted(with_endpoint.union(self.plan.hosts_with_nodes(self.absent)))
-        return {"absent": hosts} if hosts else {}
-
-    def at_gate(self, node: PlannedNode, later: Sequence[PlannedNode], stack: Mapping[str, Any]) -> str:
-        """The stack as a node's gate sees it, with this node and the `later` ones not yet replaced.
-
-        It is a JSON string, because Pulumi would otherwise convert every value of the inventory again for each node.
-        """
-        present = {one.name: self.present[one.name] for one in (node, *later) if one.name in self.present}
-        moves = {"moves": True} if "docker_host" in present.get(node.name, {}) else {}
-        inventory = outputs.as_present(stack["inventory"], present)
-        leaving = [one.model_dump() for one in self.leaving]
-        return json.dumps({**stack, "inventory": inventory, "leaving": leaving, **moves, **self.absence})
-
-
 @contextmanager
 def _short_stack_traces() -> Iterator[None]:
     """Truncate the stack trace that Pulumi stores with each resource. Full traces take up a sixth of the state."""
@@ -222,16 +155,14 @@ class Topology(pulumi.ComponentResource):
         plan = args.plan
         base = _foundation(args, self)
         containers = _nodes(args, base, self)
-        endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self, args.with_ulimits)
+        endpoints = endpoint_containers(plan, base.hosts, base.network, base.configurations, self)
         convergence = _convergence(args, base, [*containers, *endpoints], self)
-        _back_up(plan, base, convergence, self)
+        _back_up(args, base, convergence, self)
         _spread(args, base, convergence, self)
         primary = published_primary(plan, base.stack, containers, convergence, self)
         passwords = base.credentials.passwords
-        found = pulumi.Output.all(
-            base.image_id, convergence.version, base.ca, base.fingerprints, base.credentials.logins, primary
-        )
-        self.inventory = found.apply(lambda known: outputs.inventory(plan, *known))
+        found = pulumi.Output.all(convergence.version, base.ca, base.fingerprints, base.credentials.logins, primary)
+        self.inventory = found.apply(lambda known: outputs.inventory(plan, args.image_id, *known))
         last = _restoration(plan, self.inventory, passwords, convergence, self) or convergence
         if plan.spec.monitoring is not None:
             from topologies.provision.resources.monitoring import watch  # noqa: PLC0415 - slow, and not every stack is monitored
@@ -265,17 +196,13 @@ class _Foundation:
     declared: pulumi.Output[dict[str, Any]]
     stack: pulumi.Output[dict[str, Any]]
 
-    @property
-    def image_id(self) -> pulumi.Output[str]:
-        return next(iter(self.hosts.values())).image.image_id
-
 
 def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     plan = args.plan
     credentials = _credentials(args, parent)
     passwords, logins = credentials.passwords, credentials.logins
-    hosts = host_resources(plan, args.absent, credentials, parent)
-    network = stack_network(plan, next(iter(hosts)), credentials, parent)
+    hosts = host_resources(plan, args.hosts, credentials, parent)
+    network = stack_network(plan, args.hosts, credentials, parent)
     ca, certificates = _certificates(args, parent)
     # Fingerprints are public, although derived from a secret.
     shown = pulumi.Output.unsecret(certificates.apply(lambda known: {node: fingerprint(pem) for node, pem in known.items()}))
@@ -290,7 +217,7 @@ def _foundation(args: TopologyArgs, parent: pulumi.Resource) -> _Foundation:
     of_spreaders = declared.apply(partial(_spreader_files, plan))
     all_files = pulumi.Output.all(files, beside_nodes, of_spreaders).apply(lambda known: known[0] | known[1] | known[2])
     # The carrier's labels record this update's target for the next one, so a refused update must not replace it.
-    guards = [credentials] if args.existing else []
+    guards = [credentials] if args.replacement_order else []
     stored = {next(iter(hosts)): declared}  # one copy in the state is enough
     configurations = [
         config_files(plan, name, host, all_files.apply(partial(files_on_host, plan, name)), parent, guards, stored.get(name))
@@ -310,12 +237,12 @@ def _surge(plan: Plan) -> list[dict[str, Any]]:
 def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> list[docker.Container]:
     """Volume, gate and container of each node. Missing nodes start first, all at once; existing ones follow one by one."""
     plan, hosts = args.plan, base.hosts
-    positions = {container: position for position, container in enumerate(args.existing, start=1)}
+    positions = {container: position for position, container in enumerate(args.replacement_order, start=1)}
     reachable = [node for node in plan.replacement_order if node.docker_host in hosts]
     nodes = sorted(reachable, key=lambda node: positions.get(node.container, 0))
     volumes = {node.name: data_volume(plan, node, parent, hosts[node.docker_host].provider) for node in nodes}
-    before_nodes = [*base.configurations, *_closing(plan, args.existing, volumes, base.image_id, parent)]
-    at_gates = _at_gates(args, nodes, hosts, base.stack)
+    before_nodes = [*base.configurations, *_closing(args, volumes, parent)]
+    at_gates = _at_gates(args, nodes, base.stack)
     created: dict[str, docker.Container] = {}
     missing: list[docker.Container] = []
     previous: list[docker.Container] = []
@@ -329,17 +256,15 @@ def _nodes(args: TopologyArgs, base: _Foundation, parent: pulumi.Resource) -> li
             [*base.configurations, *missing, *previous] if exists else [],
             pulumi.ResourceOptions(parent=parent, depends_on=[base.credentials]),
         )
-        after = [*before_nodes, gate]
         created[node.name] = node_container(
             plan,
             node,
-            hosts[node.docker_host],
-            base.network,
-            volumes[node.name],
-            after,
-            parent,
-            node.name in args.with_ulimits,
-            args.lowers_memory,
+            host=hosts[node.docker_host],
+            network=base.network,
+            volume=volumes[node.name],
+            depends_on=[*before_nodes, gate],
+            parent=parent,
+            lowers_memory=args.lowers_memory,
         )
         if exists:
             previous = [created[node.name]]
@@ -359,7 +284,7 @@ def _convergence(
         # Leaving nodes are no resources any more. Pulumi deletes them last, after the convergence has emptied them.
         "standing": {
             "leaving": [node.model_dump() for node in args.leaving],
-            "shards": args.shards,
+            "shards": args.former_shards,
             "surge": _surge(args.plan),
             **args.absence,
             **({"was_down": True} if args.was_down else {}),
@@ -397,7 +322,7 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
         args.rotations.for_passwords,
         {
             "docker_hosts": {node.name: node.docker_host for node in plan.nodes} if plan.spec.hosts else {},
-            "agent_engine": dict(args.agent_engine),
+            "agent_engine": dict(args.agent_machine),
             "settings": args.settings and args.settings.model_dump_json(),
             "spec": args.generation and plan.spec.model_dump_json(),
             "generation": args.generation,
@@ -414,41 +339,33 @@ def _credentials(args: TopologyArgs, parent: pulumi.Resource) -> Credentials:
 
 
 def _at_gates(
-    args: TopologyArgs, nodes: Sequence[PlannedNode], hosts: Mapping[str, HostResources], stack: pulumi.Output[dict[str, Any]]
+    args: TopologyArgs, nodes: Sequence[PlannedNode], stack: pulumi.Output[dict[str, Any]]
 ) -> dict[str, dict[str, Any]]:
     """The inputs of each node's gate, see `GateProvider`. All gates see the same stack, unless hosts or ports change."""
     inputs: dict[str, dict[str, Any]] = {}
-    first: pulumi.Output[str] | None = None
+    first_due: str | None = None
     for number, node in enumerate(nodes, start=1):
-        image_id = hosts[node.docker_host].image.image_id
-        revision = image_id.apply(partial(container_revision, args.plan, node))
-        inputs[node.name] = {"revision": revision}
-        if node.container not in args.existing:
-            inputs[node.name]["is_missing"] = True
+        is_due = args.is_replaced(node)
+        inputs[node.name] = {"container": node.container, "is_due": is_due}
+        if not is_due:
             continue
-        inputs[node.name]["is_due"] = image_id.apply(partial(ne, args.images.get(node.container)))
-        if first is None or args.present:
+        if first_due is None or args.current_addresses:
             inputs[node.name]["stack"] = stack.apply(partial(args.at_gate, node, nodes[number:]))
-            first = revision
+            first_due = node.container
         else:
-            inputs[node.name]["stack_of"] = first
+            inputs[node.name]["stack_of"] = first_due
     return inputs
 
 
-def _closing(
-    plan: Plan,
-    existing: Sequence[str],
-    volumes: Mapping[str, docker.Volume],
-    image_id: pulumi.Output[str],
-    parent: pulumi.Resource,
-) -> list[pulumi.Resource]:
+def _closing(args: TopologyArgs, volumes: Mapping[str, docker.Volume], parent: pulumi.Resource) -> list[pulumi.Resource]:
     """Declare the resource that locks applications out of a new stack with `restore_from`."""
+    plan = args.plan
     source = plan.spec.restore_from
     if source is None:
         return []
     inputs: dict[str, Any] = {
-        "volumes": [] if existing else [volumes[node.name].name for node in plan.data_nodes],
-        "image": image_id,
+        "volumes": [] if args.replacement_order else [volumes[node.name].name for node in plan.data_nodes],
+        "image": args.image_id,
         "source": source.model_dump(mode="json"),
     }
     if plan.spec.hosts:
@@ -456,15 +373,19 @@ def _closing(
     return [Closing(plan.resource_name("closing"), inputs, pulumi.ResourceOptions(parent=parent))]
 
 
-def _back_up(plan: Plan, base: _Foundation, convergence: pulumi.Resource, parent: pulumi.Resource) -> None:
+def _back_up(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource, parent: pulumi.Resource) -> None:
     """Start the backup agent, if the spec needs one."""
+    plan = args.plan
     if not plan.spec.backup.needs_agent:
         return
     from topologies.provision.resources.backup_agent import backup_agent  # noqa: PLC0415 - slow, and not every stack has one
 
     # An agent that archives reads the nodes' volumes, and starts when the servers write their files as declared.
     after = [*base.configurations, convergence] if plan.spec.backup.point_in_time else base.configurations
-    backup_agent(plan, base.network, base.agent_files, after, base.credentials, parent)
+    host = args.agent_host or args.hosts[LOCAL_HOST]
+    backup_agent(
+        plan, host=host, network=base.network, files=base.agent_files, after=after, guard=base.credentials, parent=parent
+    )
     if plan.file_server_port:
         from topologies.provision.resources.file_servers import file_servers  # noqa: PLC0415
 
@@ -477,7 +398,7 @@ def _spread(args: TopologyArgs, base: _Foundation, convergence: pulumi.Resource,
         return
     from topologies.provision.resources.spreaders import announce_update, spreaders  # noqa: PLC0415 - slow
 
-    if args.existing and not pulumi.runtime.is_dry_run():
+    if args.replacement_order and not pulumi.runtime.is_dry_run():
         base.stack.apply(announce_update)
     spreaders(args.plan, base.hosts, base.network, convergence, parent)
 

@@ -1,0 +1,79 @@
+"""The third step of an update: the checks that ask running or temporary servers, or read the user's files.
+
+Imports are local because they load the Redis client or cryptography, and few updates need those.
+"""
+
+import docker
+import pulumi
+
+from topologies.plan.certificates import certified_names
+from topologies.plan.nodes import Plan
+from topologies.provision.preflight import parameter_trial
+from topologies.provision.preflight.existing_nodes import own_containers
+from topologies.provision.preflight.survey import Clients
+from topologies.provision.preflight.update import Update, refuse
+from topologies.remedies import Remedy, advised
+from topologies.stack.consent import has_consent
+
+
+def check_with_servers(update: Update, clients: Clients) -> None:
+    """Raise a ToolkitError if the update would fail or cost data, and describe a change of the topology."""
+    plan = update.plan
+    client = _client_with_passwords(update, clients)
+    if plan.spec.tls.is_on:
+        _require_valid_authority(plan)
+    if plan.spec.standby_of and update.is_new:  # an existing standby must come up even if its source is lost
+        from topologies.operations.converge.standby_links import require_source  # noqa: PLC0415
+
+        require_source(plan.stack, plan.spec)
+    if update.affects_data or update.has_kept_data or update.lowers_memory:
+        _require_fitting_data(update, clients, client)
+    needs_trial = update.replaced or parameter_trial.is_due(plan, update.existing)
+    if needs_trial and (refusal := parameter_trial.refusal(client, plan)):
+        refuse(plan.stack, refusal)
+    if update.shape_change.is_needed(plan):
+        _require_safe_shape_change(update, client)
+
+
+def _client_with_passwords(update: Update, clients: Clients) -> docker.DockerClient:
+    """The client of a host that has containers of the stack, and therefore its configuration volume."""
+    containers = own_containers(update.plan, update.existing)
+    return clients[containers[0].docker_host if containers else update.hosts[0].docker_host]
+
+
+def _require_valid_authority(plan: Plan) -> None:
+    """Raises InvalidInput when clients would refuse the certificates from the folder of `tls.ca`."""
+    from topologies.security.ca_folder import ca_folder, read_ca_folder  # noqa: PLC0415
+
+    if folder := ca_folder(plan.spec):
+        for warning in read_ca_folder(folder, certified_names(plan)).warnings:
+            pulumi.log.warn(warning)
+
+
+def _require_fitting_data(update: Update, clients: Clients, client: docker.DockerClient) -> None:
+    """Raises PlanRefused when the plan would cost data: in the memory of running nodes, or on the volumes of all others."""
+    from topologies.provision.preflight import stored_data  # noqa: PLC0415
+    from topologies.provision.preflight.change_preview import data_refusal, unseen_nodes  # noqa: PLC0415
+
+    plan = update.plan
+    if refusal := data_refusal(client, update.existing, plan, update.replaced):
+        refuse(plan.stack, refusal)
+    unseen = unseen_nodes(client, update.existing, plan)
+    for host in update.hosts:
+        for problem in stored_data.problems(clients[host.docker_host], host, plan, unseen, update.former_maxmemory):
+            refuse(plan.stack, problem)  # at the first one, because each takes a temporary server
+
+
+def _require_safe_shape_change(update: Update, client: docker.DockerClient) -> None:
+    from topologies.provision.preflight.change_preview import preview_change  # noqa: PLC0415
+
+    plan = update.plan
+    change = preview_change(client, update.existing, plan, update.shape_change)
+    accepts_loss = plan.spec.change.accept_loss or has_consent(plan.stack)
+    if change.losses and not accepts_loss:
+        override = advised(Remedy.UP_WITH_LOSS(plan.stack, when="to continue all the same"))
+        refuse(plan.stack, *change.problems, *change.losses, override)
+    refuse(plan.stack, *change.problems)
+    for line in change.losses:
+        pulumi.log.warn(f"accepted: {line}")
+    pulumi.log.info("\n  ".join((f"stack {plan.stack} changes online; no data node is replaced for it:", *change.lines)))
