@@ -116,23 +116,26 @@ def test_what_cannot_be_is_refused_in_preview_and_by_up_and_nothing_is_touched(
     assert {c.name: c.id for c in stack.containers()} == ids
 
 
-def test_more_open_files_than_the_engine_may_give_are_refused_in_preview(stack: Stack) -> None:
-    most, image = 1_048_576, stack.containers()[0].image
+@pytest.mark.parametrize(
+    ("field", "ulimit", "most"), [("limits.files", "nofile", 1_048_576), ("limits.processes", "nproc", 4_194_304)]
+)
+def test_a_limit_above_that_of_the_engine_is_refused_in_preview(stack: Stack, field: str, ulimit: str, most: int) -> None:
+    image = stack.containers()[0].image
     assert image is not None
-    limit = Ulimit(name="nofile", soft=most, hard=most)
+    limit = Ulimit(name=ulimit, soft=most, hard=most)
     container = engine().containers.create(image, ["true"], entrypoint=[], ulimits=[limit])
     try:
         container.start()
-        pytest.skip("this engine gives as many open files as a spec can ask for")
+        pytest.skip("this engine gives as much as a spec can ask for")
     except APIError as error:
         assert "rlimit" in str(error)
     finally:
         container.remove(force=True)
-    stack.configure(**{"limits.files": str(most)})
+    stack.configure(**{field: str(most)})
     try:
-        stack.preview().failed().says("more open files than this Docker engine allows", "not changed")
+        stack.preview().failed().says(f"{field} is {most}", "not changed")
     finally:
-        del stack.settings["limits.files"]
+        del stack.settings[field]
         stack.configure()
 
 

@@ -15,6 +15,7 @@ from docker.errors import APIError
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import MIB, ContainerDescription, Mount, temporary_container
 from topologies.docker.containers.node_containers import relevant_lines
+from topologies.docker.containers.node_description import node_description
 from topologies.docker.engine.engine_state import EngineState
 from topologies.plan.certificates import NO_CERTIFICATES, NodeCertificates, certified_names
 from topologies.plan.config_files import CONFIG, DATA, SCRIPTS, shared_files, stack_files, start_command
@@ -29,6 +30,7 @@ PARAMETER_TRIAL = "parameter-trial"
 TRIAL_SECONDS = 60.0
 POLL_SECONDS = 0.05
 LIMIT_REFUSED = "error setting rlimit"
+PROCESS_LIMIT = re.compile(r"rlimit type 6\b|RLIMIT_NPROC")
 READY = {"data": "Ready to accept connections", "sentinel": "Sentinel ID is"}
 FOLDER = "/tmp"  # noqa: S108 - inside the container
 SCRIPT = 'while [ $# -gt 0 ]; do mkdir -p "${1%/*}" && printf %s "$2" > "$1" || exit; shift 2; done; eval "exec $0"'
@@ -71,12 +73,9 @@ def _refusal_of(client: docker.DockerClient, plan: Plan, node: PlannedNode, file
         try:
             container.start()
         except APIError as error:
-            if LIMIT_REFUSED not in str(error.explanation):
-                raise
-            return (
-                f"limits.files is {plan.spec.limits.files}, which is more open files than this Docker engine allows, so no node "
-                "would start. Choose less, or raise the engine's own limit (LimitNOFILE of its service) and restart it"
-            )
+            if refusal := _limit_refusal(plan, str(error.explanation)):
+                return refusal
+            raise
         declared = "modules, parameters and users" if plan.spec.engine.modules else "parameters and users"
         what = f"with the declared {declared}" if node.kind == "data" else "as a sentinel"
         deadline, log = Deadline("a server with the declared parameters", TRIAL_SECONDS, POLL_SECONDS), ""
@@ -90,6 +89,21 @@ def _refusal_of(client: docker.DockerClient, plan: Plan, node: PlannedNode, file
     return f"{plan.image} did not start {what} within {TRIAL_SECONDS:.0f} s: {relevant_lines(log)}"
 
 
+def _limit_refusal(plan: Plan, error: str) -> str | None:
+    """Explain the error of a container that did not start, if a limit of the spec is above the Docker engine's own."""
+    if LIMIT_REFUSED not in error:
+        return None
+    limits = plan.spec.limits
+    if PROCESS_LIMIT.search(error):
+        excess, setting = f"limits.processes is {limits.processes}, which is more processes", "LimitNPROC"
+    else:
+        excess, setting = f"limits.files is {limits.files}, which is more open files", "LimitNOFILE"
+    return (
+        f"{excess} than this Docker engine allows, so no node would start. Choose less, or raise the engine's own limit "
+        f"({setting} of its service) and restart it"
+    )
+
+
 def trial_description(plan: Plan, script: str, arguments: Sequence[str], mounts: Sequence[Mount] = ()) -> ContainerDescription:
     """A container without network, limited like a node. The script runs in FOLDER."""
     return ContainerDescription(
@@ -100,5 +114,5 @@ def trial_description(plan: Plan, script: str, arguments: Sequence[str], mounts:
         mounts=mounts,
         memory_mib=-(-plan.data_nodes[0].memory_limit_bytes // MIB),
         tmp_mib=64,
-        ulimits={"nofile": plan.spec.limits.files},
+        ulimits=node_description(plan, plan.data_nodes[0]).ulimits,
     )
