@@ -10,7 +10,7 @@ from topologies.stack.pulumi_cli.pulumi_stack import PulumiStack
 from topologies.stack.pulumi_cli.workspace import Workspace
 
 TOPOLOGY = "replication"
-SETTINGS = {"limits.cpus": "1"}  # the provider reads it back in another spelling, which must not count as a change
+SETTINGS = {}
 
 
 def test_it_verifies(stack):

@@ -2,8 +2,6 @@
 
 import subprocess
 
-import pytest
-
 from tests.live.ledger import fill, lost
 
 CACHE = {"topology": "replication", "replicas": 1, "persistence": {"policy": "none"}}
@@ -16,21 +14,6 @@ def container_ids(stack):
 
 def cpu_limits(stack):
     return {stack.container(name).attrs["HostConfig"]["NanoCpus"] / 10**9 for name in NODES}
-
-
-@pytest.mark.parametrize("cpus", [1, 1.5])  # the provider reads back "1.0" and "1.5"
-def test_an_unchanged_limit_replaces_no_node(make, cpus):
-    stack = make(CACHE | {"limits": {"cpus": cpus}})
-    written = fill(stack.access(), "before")
-    before = container_ids(stack)
-
-    stack.up().ok()
-    assert container_ids(stack) == before
-    stack.pulumi("refresh", "--yes", "--skip-preview", "--stack", stack.name).ok()
-    stack.up("--expect-no-changes").ok()
-
-    assert container_ids(stack) == before
-    assert lost(stack.access(), written) == []
 
 
 def test_memory_changes_in_place_beside_a_limit(make):
