@@ -128,7 +128,7 @@ class DeployedStack:
             journal = run_drills.run_drill(access, request, progress or log.info)
         if journal.interrupted:
             raise KeyboardInterrupt
-        if drill.changes_logins:
+        if drill.traits.changes_logins:
             self._stack.reread()
         figures = {figure.name: figure.values for figure in journal.figures}
         return DrillReport(journal.result, journal.summary, journal.exit_code, figures, request.directory)

@@ -16,7 +16,7 @@ import pytest
 from tests.live.delay_line import delay_line
 from tests.live.harness import ROOT, Stack, throw_away_stack, worker_number
 from topologies.docker.engine.docker_context import DEFAULT_ADDRESS
-from topologies.drills.definition import POWERED, find
+from topologies.drills.definition import find
 
 SCRIPT = ROOT / "tests/live/three_hosts.sh"
 NAMES = {"container": "{{.Names}}", "volume": "{{.Name}}"}
@@ -92,7 +92,7 @@ class Machines:
 
     def power_options(self, drill: str) -> list[str]:
         """The options with which this drill switches a host off and on; none for a drill that cannot."""
-        if find(drill).fault.do not in POWERED:
+        if not find(drill).traits.uses_power_switch:
             return []
         number = f"$(echo {{host}} | tr {''.join(ADDRESSES)} 1234)"
         commands = {"off": f"{'shut_down' if drill == 'shut-down-host' else 'lose'} {number}", "on": f"restart {number}"}

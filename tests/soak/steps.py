@@ -183,7 +183,7 @@ def workloads(state: State) -> tuple[str, ...]:
 
 def drills(inventory: Inventory) -> list[str]:
     """Drills that fit the stack and run on it, not on a temporary twin."""
-    return [name for name, drill in CATALOGUE.items() if not drill.needs_test_disks and drill.misfit(inventory) is None]
+    return [name for name, drill in CATALOGUE.items() if not drill.traits.needs_test_disks and drill.misfit(inventory) is None]
 
 
 def allows(state: State, change: Mapping[str, str]) -> bool:

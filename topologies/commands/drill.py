@@ -13,7 +13,7 @@ from rich.table import Table
 
 from topologies.commands._command import JsonOption, StackOption, make_console, new_app, print_json
 from topologies.drills import run_drills as drills
-from topologies.drills.definition import POWERED, catalogue, find
+from topologies.drills.definition import catalogue, find
 from topologies.drills.faults.heal import heal_stack, wait_until_healed
 from topologies.drills.faults.host_loss import PowerSwitch
 from topologies.drills.judge.verdict import Verdict
@@ -137,7 +137,7 @@ def run_drill(
 ) -> ExitCode:
     """Run one drill and write its report."""
     drill = find(name)
-    if bool(power_off) != bool(power_on) or (power_off and drill.fault.do not in POWERED):
+    if bool(power_off) != bool(power_on) or (power_off and not drill.traits.uses_power_switch):
         raise UsageError(
             "--power-off and --power-on belong together, and to lose-host, lose-zone, restart-host or shut-down-host"
         )
@@ -209,7 +209,7 @@ def run_all(
             drill, folder / drill.name, repetitions=repeat, seed=seed, check_roles=apply, workloads=workloads, notes=notes
         )
         for drill in catalogue().values()
-        if drill.misfit(access.inventory) is None and not drill.changes_other_stack
+        if drill.misfit(access.inventory) is None and not drill.traits.changes_other_stack
     ]
     console, began = make_console(stderr=True), time.monotonic()
     summaries: list[dict[str, Any]] = []

@@ -114,17 +114,17 @@ def run_unlocked(access: Access, request: DrillRequest, report_progress: Report)
 
 def _current_access(access: Access, drill: Drill) -> Access:
     """The access to a stack after a drill, which may have changed its passwords and certificates."""
-    return origin_of(access).reread() if drill.changes_logins else access
+    return origin_of(access).reread() if drill.traits.changes_logins else access
 
 
 @contextlib.contextmanager
 def _stack_for(access: Access, request: DrillRequest, report_progress: Report) -> Iterator[tuple[Access, DrillRequest]]:
     """The user's stack; or a twin of it for a drill that needs test disks."""
     if isinstance(access, DeployedAccess) and isinstance(access.origin, SavedStack):
-        if request.drill.needs_pulumi:
+        if request.drill.traits.needs_pulumi:
             raise UsageError(f"{request.drill.name} needs the stack's Pulumi program; use --project in place of --outputs")
         request = replace(request, check_roles=False)
-    if not request.drill.needs_test_disks:
+    if not request.drill.traits.needs_test_disks:
         yield access, request
         return
     if misfit := request.drill.misfit(access.inventory):

@@ -13,7 +13,7 @@ import redis
 
 from topologies.drills import steady_state, user_command
 from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
-from topologies.drills.definition import POWERED, SELF_HEALING, Drill
+from topologies.drills.definition import Drill
 from topologies.drills.events import VERSION, Phase, Start
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.create import Scene, create_fault
@@ -52,10 +52,6 @@ TIDY_SECONDS = 20.0
 """Timeout for removing the keys of a drill that ended early."""
 LASTS_UNTIL_HEALED = frozenset({"crash", "hang", "partition", "split", "power-loss", "quorum", "disk", "data-loss"})
 """Kinds of faults after which writes come back only with the heal, unless a replica takes over."""
-WHOLE_HOSTS = ("host", "zone")
-"""Targets (`fault.target`) that are machines."""
-ENDS_SERVERS = frozenset({"kill", "kill-process", "kill-held", "stop", "remove", "rolling-restart", *POWERED})
-"""Actions (`fault.do`) that end a server process, so that only its persisted data remains."""
 
 
 @dataclass(frozen=True)
@@ -129,15 +125,15 @@ class DrillRunner:
         cannot be used.
         """
         self._require_fit()
-        with nullcontext() if self._drill.fault.do in SELF_HEALING else announced_operation(self._access):
+        with nullcontext() if self._drill.traits.heals_itself else announced_operation(self._access):
             return self._run_repetitions()
 
     def _run_repetitions(self) -> Journal:
         started = _now()
         wait_until_steady(self._access, self._request.patience_seconds, self._report_progress)
         observation = steady_state.require_steady(self._access)
-        if (fault := self._drill.fault).do in ENDS_SERVERS:
-            ends_all = fault.target == "all" and fault.do != "rolling-restart"
+        if self._drill.traits.ends_servers:
+            ends_all = self._drill.fault.target == "all" and not self._drill.traits.takes_turns
             if ends_all or not self._access.inventory.replicas:
                 observation = steady_state.save_files(self._access, observation)
             steady_state.require_other_copies(observation, self._access.inventory, ends_all)
@@ -201,7 +197,7 @@ class DrillRunner:
         slots = steady_state.current_slots(observation, access.inventory)
         targets = self._add_companions(choose_targets(self._drill.fault.target, roles, self._chance), roles)
         hit_shards = sorted({node.shard for node in targets if not node.is_sentinel})
-        if self._drill.fault.target in WHOLE_HOSTS:  # the clients must survive
+        if self._drill.fault.hits_machines:  # the clients must survive
             inventory = access.inventory.with_helpers_beside({node.docker_host for node in targets})
             access = access.model_copy(update={"inventory": inventory})
         containers = StackContainers(access.inventory)
@@ -224,7 +220,7 @@ class DrillRunner:
                 lambda shard: steady_state.probe_key(shard, slots, run_id), self._report_progress, load.renew_logins,
                 request.power, has_host_clients=request.command is not None,
             )  # fmt: skip
-            fault = create_fault(self._drill, scene, targets)
+            fault = create_fault(self._drill.fault, scene, targets, is_taken_over=self._drill.then == "takeover")
             history.add(Phase(load.clock.now(), "begin", number))
             self._report_progress(f"run {number}: {self._load.summary}; target {', '.join(fault.names)}")
             warm_up = command.warm_up_left if command else 0.0
@@ -322,7 +318,7 @@ class DrillRunner:
 
 def needs_takeover(drill: Drill, inventory: Inventory) -> bool:
     """Whether the drill must promote a replica: in plain replication without AOF, a killed primary waits for a takeover."""
-    kills_primary = drill.fault.do in ("kill", "kill-held") and drill.fault.target == "primary"
+    kills_primary = drill.traits.kills_servers and drill.fault.target == "primary"
     return kills_primary and inventory.topology == "replication" and inventory.parameters["data"]["appendonly"] == "no"
 
 
@@ -340,7 +336,7 @@ def criteria_of(request: DrillRequest, load: Load, inventory: Inventory) -> Crit
         workloads=request.workloads,
         sides=2 if drill.fault.clients_inside else 1,
         waits=load.mode == "wait" and load.acks >= inventory.replicas > 0,
-        slots_move=drill.may_move_slots,
+        slots_move=drill.traits.moves_slots,
     )
 
 

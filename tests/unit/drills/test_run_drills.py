@@ -17,7 +17,7 @@ from topologies.errors import CheckFailed, ExitCode, InvalidInput, Undetermined,
 from topologies.stack.inventory import Access
 from topologies.stack.program_project import SavedOutputs
 
-DRILLS = [drill for drill in catalogue().values() if not drill.needs_pulumi][:4]
+DRILLS = [drill for drill in catalogue().values() if not drill.traits.needs_pulumi][:4]
 
 
 def journal(code: ExitCode, interrupted: bool = False, stalled: bool = False, summary: str = "") -> Any:

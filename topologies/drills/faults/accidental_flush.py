@@ -6,13 +6,13 @@ from typing import Any, ClassVar, TypeVar
 
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import run_script
-from topologies.drills.faults.fault import Fault, wait_for
+from topologies.drills.faults.fault import Fault, Traits, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.errors import ToolkitError
 from topologies.remedies import advised, joined
 from topologies.servers.node_connections import Fleet, Link
 from topologies.servers.replies import info_fields, text
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import origin_of
 
 ARCHIVE_SECONDS = 180.0
@@ -24,7 +24,14 @@ class Flush(Fault):
     """FLUSHALL on every primary by the administrator; healed by `redis-topologies archive restore --at` the second before it."""
 
     name: ClassVar[str] = "flush"
+    traits: ClassVar[Traits] = Traits(needs_pulumi=True, moves_slots=True)
     makes_backup: ClassVar[bool] = True
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if not inventory.declared.backup.point_in_time:
+            return f"{drill} needs an archive, and {inventory.stack} has none; set backup.point_in_time to true"
+        return None
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, targets)

@@ -2,21 +2,21 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
+from typing import Any
 
-from topologies.drills.definition import POWERED, Drill, FaultPlan
 from topologies.drills.faults.accidental_flush import Flush
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.data_loss import CorruptBackup, LoseData
 from topologies.drills.faults.disk import FillDisk, PowerLoss
 from topologies.drills.faults.encryption import EnableTls
-from topologies.drills.faults.endpoints import endpoints_as_nodes
+from topologies.drills.faults.endpoints import KillEndpoint, endpoints_as_nodes
 from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.host_drain import DrainHost
 from topologies.drills.faults.host_loss import LoseHost, PowerSwitch
 from topologies.drills.faults.host_restart import RestartHost, ShutDownHost
 from topologies.drills.faults.network import FlappingLink, PacketLoss, Partition, SlowLink
 from topologies.drills.faults.node_loss import RemoveNode
+from topologies.drills.faults.plan import FaultPlan
 from topologies.drills.faults.planned_change import Reshard, Switchover
 from topologies.drills.faults.process import Hang, HangUntilRestart, Kill, KillAndKeepDown, Stop
 from topologies.drills.faults.process_crash import CrashProcess
@@ -51,13 +51,14 @@ class Scene:
     """Whether the user's command (--with) runs. It is always on this machine, wherever the drill's clients are."""
 
 
-def create_fault(drill: Drill, scene: Scene, targets: Targets) -> Fault:
-    """The fault of a drill on these nodes."""
-    if drill.fault.do == "hang" and drill.then == "takeover":
+def create_fault(plan: FaultPlan, scene: Scene, targets: Targets, *, is_taken_over: bool) -> Fault:
+    """The fault of a drill on these nodes. `is_taken_over`: a replica is promoted by hand before the heal."""
+    maker = FAULTS[plan.do]
+    if maker.kind is Hang and is_taken_over:
         return HangUntilRestart(scene.containers, targets)
-    if drill.fault.target in ("host", "zone") and drill.fault.do in (*POWERED, "partition", "stop"):
+    if plan.hits_machines and maker.kind.traits.hits_endpoints:
         targets = [*targets, *endpoints_as_nodes(scene.containers, {node.docker_host for node in targets})]
-    return FAULTS[drill.fault.do](scene, drill.fault, targets)
+    return maker.create(maker.kind, scene, plan, targets)
 
 
 def _other_side(scene: Scene, targets: Targets) -> list[str]:
@@ -71,61 +72,107 @@ def _other_side(scene: Scene, targets: Targets) -> list[str]:
     return [*(node.address for node in servers if node.name not in names), *clients, *gateway]
 
 
-def _partition(scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
+def _plain(kind: type[Fault], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets)
+
+
+def _with_access(kind: Callable[..., Fault], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, scene.access)
+
+
+def _with_progress(kind: Callable[..., Fault], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, scene.access, scene.report_progress)
+
+
+def _endpoint(kind: type[KillEndpoint], scene: Scene, _plan: FaultPlan, _targets: Targets) -> Fault:
+    return kind(scene.containers)
+
+
+def _partition(kind: type[Partition], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
     clients = [as_node(cut_off_container(scene.access.inventory), targets[0])] if plan.clients_inside else []
-    return Partition(scene.containers, [*targets, *clients], _other_side(scene, targets), plan.direction)
+    return kind(scene.containers, [*targets, *clients], _other_side(scene, targets), plan.direction)
 
 
-def _rotate(rotation: type[Rotate], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
-    return rotation(scene.containers, targets, scene.access, plan.grace_seconds, scene.renew_logins, scene.report_progress)
+def _flapping(kind: type[FlappingLink], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, _other_side(scene, targets), plan.times)
 
 
-def _restart_host(restart: type[RestartHost], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
-    return restart(scene.containers, targets, scene.power, scene.access, scene.report_progress)
+def _packet_loss(kind: type[PacketLoss], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, plan.share)
 
 
-def _slow_consumer(scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+def _slow_link(kind: type[SlowLink], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, scene.access, plan.kilobits)
+
+
+def _slow_consumer(kind: type[SlowConsumer], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
     inside = scene.clients_in_network
     addresses = {node.name: inside_endpoint(node) if inside else endpoint(node) for node in targets}
     container = slow_consumer_container(scene.access.inventory) if inside else None
-    return SlowConsumer(scene.containers, targets, scene.access, container, addresses, scene.probe_keys(targets[0].shard))
+    key = scene.probe_keys(targets[0].shard)
+    return kind(scene.containers, targets, scene.access, place=container, address=addresses, key=key)
 
 
-FAULTS: dict[str, Callable[[Scene, FaultPlan, Targets], Fault]] = {
-    "kill": lambda scene, _plan, targets: Kill(scene.containers, targets),
-    "kill-process": lambda scene, _plan, targets: CrashProcess(scene.containers, targets, scene.access),
-    "kill-endpoint": lambda scene, _plan, _targets: Kill(
-        scene.containers, endpoints_as_nodes(scene.containers, [scene.access.inventory.helper_host])
-    ),
-    "kill-held": lambda scene, _plan, targets: KillAndKeepDown(scene.containers, targets),
-    "lose-host": lambda scene, _plan, targets: LoseHost(scene.containers, targets, scene.power),
-    "restart-host": partial(_restart_host, RestartHost),
-    "shut-down-host": partial(_restart_host, ShutDownHost),
-    "lose-site": lambda scene, _plan, targets: LoseSite(scene.containers, targets, scene.access, scene.report_progress),
-    "drain-host": lambda scene, _plan, targets: DrainHost(scene.containers, targets, scene.access),
-    "hang": lambda scene, _plan, targets: Hang(scene.containers, targets),
-    "stop": lambda scene, _plan, targets: Stop(scene.containers, targets),
-    "remove": lambda scene, _plan, targets: RemoveNode(scene.containers, targets, scene.access),
-    "rolling-restart": lambda scene, _plan, targets: RollingRestart(
-        scene.containers, targets, scene.access, scene.report_progress
-    ),
-    "partition": _partition,
-    "flapping": lambda scene, plan, targets: FlappingLink(scene.containers, targets, _other_side(scene, targets), plan.times),
-    "loss": lambda scene, plan, targets: PacketLoss(scene.containers, targets, plan.share),
-    "slow-link": lambda scene, plan, targets: SlowLink(scene.containers, targets, scene.access, plan.kilobits),
-    "slow-consumer": _slow_consumer,
-    "power-loss": lambda scene, _plan, targets: PowerLoss(scene.containers, targets),
-    "fill-disk": lambda scene, _plan, targets: FillDisk(scene.containers, targets, scene.access),
-    "lose-data": lambda scene, _plan, targets: LoseData(scene.containers, targets, scene.access),
-    "corrupt-backup": lambda scene, _plan, targets: CorruptBackup(scene.containers, targets, scene.access),
-    "flush": lambda scene, _plan, targets: Flush(scene.containers, targets, scene.access),
-    "switchover": lambda scene, _plan, targets: Switchover(scene.containers, targets, scene.access),
-    "rotate-passwords": partial(_rotate, RotatePasswords),
-    "rotate-certificates": partial(_rotate, RotateCertificates),
-    "rotate-ca": partial(_rotate, RotateAuthority),
-    "enable-tls": lambda scene, _plan, targets: EnableTls(
-        scene.containers, targets, scene.access, scene.renew_logins, scene.report_progress
-    ),
-    "reshard": lambda scene, _plan, targets: Reshard(scene.containers, targets, scene.access, scene.report_progress),
+def _lose_host(kind: type[LoseHost], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, scene.power)
+
+
+def _restart_host(kind: type[RestartHost], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, scene.power, access=scene.access, report=scene.report_progress)
+
+
+def _rotate(kind: type[Rotate], scene: Scene, plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(
+        scene.containers,
+        targets,
+        scene.access,
+        grace_seconds=plan.grace_seconds,
+        renew_logins=scene.renew_logins,
+        report_progress=scene.report_progress,
+    )
+
+
+def _enable_tls(kind: type[EnableTls], scene: Scene, _plan: FaultPlan, targets: Targets) -> Fault:
+    return kind(scene.containers, targets, scene.access, renew_logins=scene.renew_logins, report_progress=scene.report_progress)
+
+
+@dataclass(frozen=True)
+class Maker:
+    """The class of a fault, and the function that gives it its arguments."""
+
+    kind: type[Fault]
+    create: Callable[[Any, Scene, FaultPlan, Targets], Fault] = _plain
+
+
+FAULTS: dict[str, Maker] = {
+    "kill": Maker(Kill),
+    "kill-process": Maker(CrashProcess, _with_access),
+    "kill-endpoint": Maker(KillEndpoint, _endpoint),
+    "kill-held": Maker(KillAndKeepDown),
+    "lose-host": Maker(LoseHost, _lose_host),
+    "restart-host": Maker(RestartHost, _restart_host),
+    "shut-down-host": Maker(ShutDownHost, _restart_host),
+    "lose-site": Maker(LoseSite, _with_progress),
+    "drain-host": Maker(DrainHost, _with_access),
+    "hang": Maker(Hang),
+    "stop": Maker(Stop),
+    "remove": Maker(RemoveNode, _with_access),
+    "rolling-restart": Maker(RollingRestart, _with_progress),
+    "partition": Maker(Partition, _partition),
+    "flapping": Maker(FlappingLink, _flapping),
+    "loss": Maker(PacketLoss, _packet_loss),
+    "slow-link": Maker(SlowLink, _slow_link),
+    "slow-consumer": Maker(SlowConsumer, _slow_consumer),
+    "power-loss": Maker(PowerLoss),
+    "fill-disk": Maker(FillDisk, _with_access),
+    "lose-data": Maker(LoseData, _with_access),
+    "corrupt-backup": Maker(CorruptBackup, _with_access),
+    "flush": Maker(Flush, _with_access),
+    "switchover": Maker(Switchover, _with_access),
+    "rotate-passwords": Maker(RotatePasswords, _rotate),
+    "rotate-certificates": Maker(RotateCertificates, _rotate),
+    "rotate-ca": Maker(RotateAuthority, _rotate),
+    "enable-tls": Maker(EnableTls, _enable_tls),
+    "reshard": Maker(Reshard, _with_progress),
 }
-"""Fault constructors by the name that drill files use in `fault.do`."""
+"""The faults by their name in `FaultPlan.do`."""

@@ -7,11 +7,14 @@ from typing import Any, ClassVar
 
 from topologies.backup.restore.digest_check import not_compared
 from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.node_loss import RemoveNode
 from topologies.drills.faults.process import ensure_all_running
 from topologies.drills.faults.repository_damage import RepositoryDamage
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.drills.judge.objectives import backup_objectives
+from topologies.spec.fields.backup import REST
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import Stack, origin_of
 from topologies.util.byte_sizes import format_bytes
 from topologies.util.plural import plural
@@ -46,8 +49,16 @@ class LoseData(RemoveNode):
     """
 
     name: ClassVar[str] = "lose-data"
+    traits: ClassVar[Traits] = Traits(needs_pulumi=True, moves_slots=True)
     makes_backup: ClassVar[bool] = True
     redundancy_includes_healing: ClassVar[bool] = False
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        objectives = backup_objectives(inventory)
+        if objectives.rpo_seconds is None or objectives.rto_seconds is None:
+            return f"{drill} judges backup.objectives, and {inventory.stack} has none; set rpo_seconds and rto_seconds there"
+        return None
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, targets, access)
@@ -94,6 +105,15 @@ class CorruptBackup(LoseData):
     """
 
     name: ClassVar[str] = "corrupt-backup"
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if reason := super().misfit(drill, inventory):
+            return reason
+        settings = inventory.declared.backup
+        if settings.is_remote and not settings.repository.startswith(REST):
+            return f"{drill} can only damage a repository in a volume, in a folder or behind a REST server"
+        return None
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, targets, access)

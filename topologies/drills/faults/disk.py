@@ -11,7 +11,7 @@ from docker.errors import DockerException
 from topologies.docker.containers.container import ContainerFailed, Mount, run_container
 from topologies.drills.faults import disk_agent
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
 from topologies.servers.node_connections import node_client
@@ -45,6 +45,7 @@ class PowerLoss(Fault):
     """The power of some nodes is cut: the kernel's memory never reaches their disks. It comes back with `heal`."""
 
     name: ClassVar[str] = "power-loss"
+    traits: ClassVar[Traits] = Traits(needs_test_disks=True)
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
         super().__init__(containers, [node for node in targets if not node.is_sentinel])
@@ -81,6 +82,7 @@ class FillDisk(Fault):
     """Every free block of the disk is taken."""
 
     name: ClassVar[str] = "fill-disk"
+    traits: ClassVar[Traits] = Traits(needs_test_disks=True)
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, [node for node in targets if not node.is_sentinel])

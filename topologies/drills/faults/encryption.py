@@ -6,12 +6,13 @@ from typing import ClassVar
 
 from topologies.docker.state.update_stack import update_stack
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.rotation import RenewLogins, access_after
 from topologies.servers.connect import is_redis_at
 from topologies.servers.node_connections import endpoint, plain_endpoint
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.spec.ports_and_subnets import port_shift
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import Stack, origin_of
 
 SETTING = "tls"
@@ -24,7 +25,16 @@ class EnableTls(Fault):
     """Sets `tls: preferred`, then `required`, as in docs/guide/tls.md. Healing reverses the steps."""
 
     name: ClassVar[str] = "enable-tls"
+    traits: ClassVar[Traits] = Traits(needs_pulumi=True, changes_logins=True)
     no_effects: ClassVar[str] = "nodes were replaced one by one, as planned"
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if inventory.tls:
+            return f"{drill} is for stacks without TLS, and {inventory.stack} has it"
+        if any(node.published and port_shift(node.shard, has_tls=True) for node in inventory.nodes):
+            return f"{drill} keeps the published ports, and {inventory.stack} has so many shards that TLS needs others"
+        return None
 
     def __init__(
         self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, renew_logins: RenewLogins,

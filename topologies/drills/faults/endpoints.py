@@ -1,9 +1,12 @@
 """The containers of a stack's endpoint as targets of faults."""
 
 from collections.abc import Collection
+from typing import ClassVar
 
 from topologies.drills.faults.containers import StackContainers
-from topologies.stack.inventory import NodeEntry
+from topologies.drills.faults.fault import Traits
+from topologies.drills.faults.process import Kill
+from topologies.stack.inventory import Inventory, NodeEntry
 
 
 def endpoints_as_nodes(containers: StackContainers, hosts: Collection[str] | None = None) -> list[NodeEntry]:
@@ -18,3 +21,18 @@ def endpoints_as_nodes(containers: StackContainers, hosts: Collection[str] | Non
             )
             found.append(node.model_copy(update={"address": address}))
     return found
+
+
+class KillEndpoint(Kill):
+    """SIGKILL to the endpoint that the drill's clients use."""
+
+    traits: ClassVar[Traits] = Traits()
+
+    def __init__(self, containers: StackContainers) -> None:
+        super().__init__(containers, endpoints_as_nodes(containers, [containers.inventory.helper_host]))
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if not inventory.endpoints:
+            return f"{drill} needs an endpoint, and {inventory.stack} has none; add `endpoint: {{}}` to its spec"
+        return None

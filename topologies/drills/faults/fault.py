@@ -2,11 +2,13 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import ClassVar
 
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.fault_failed import FaultFailed
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.remedies import Message
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.waiting import Deadline
 
 POLL_SECONDS = 0.02
@@ -22,6 +24,36 @@ def wait_for(what: str, look: Callable[[], str | None], seconds: float = EVIDENC
     return found
 
 
+@dataclass(frozen=True)
+class Traits:
+    """What must be known about a fault before it exists."""
+
+    ends_servers: bool = False
+    """Its targets keep only the data that they have persisted."""
+    takes_turns: bool = False
+    """It ends one server at a time, while all others are in sync."""
+    kills_servers: bool = False
+    """Its targets neither hand over nor save, and nothing else in the fault gives their shard a new primary."""
+    hits_endpoints: bool = False
+    """Aimed at a Docker host, it also hits the endpoints there."""
+    needs_replica: bool = False
+    """It may destroy a copy of the data."""
+    needs_pulumi: bool = False
+    """Injecting or healing it may update the stack."""
+    needs_test_disks: bool = False
+    """It would harm whatever else is on the disk of the user's stack."""
+    changes_logins: bool = False
+    """It changes passwords, certificates or ports."""
+    changes_other_stack: bool = False
+    """It changes a second stack, so `run-all` skips it."""
+    moves_slots: bool = False
+    """Slots may end up on other shards. A cluster that is recreated for a restore distributes them evenly."""
+    uses_power_switch: bool = False
+    """It can use the user's commands to switch a machine off and on."""
+    heals_itself: bool = False
+    """The stack must recover without a command, so its spreaders act during the drill."""
+
+
 class Fault(ABC):
     """A fault on some nodes. The order is `prepare`, `inject`, `evidence`, `heal`; `heal` may come at any time, several times.
 
@@ -31,6 +63,7 @@ class Fault(ABC):
     """
 
     name: ClassVar[str]
+    traits: ClassVar[Traits] = Traits()
     makes_backup: ClassVar[bool] = False
     redundancy_includes_healing: ClassVar[bool] = False
     no_effects: ClassVar[str] = "no failover and no full copy of the data"
@@ -40,6 +73,11 @@ class Fault(ABC):
             raise FaultFailed(f"{self.name} has no target")
         self.containers = containers
         self.targets = tuple(targets)
+
+    @classmethod
+    def misfit(cls, _drill: str, _inventory: Inventory) -> str | Message | None:
+        """Why the drill of this name cannot inject the fault into a stack, or None if it can."""
+        return None
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.rotation import access_after
 from topologies.errors import ExitCode
@@ -18,6 +18,7 @@ class DrainHost(Fault):
     """What `redis-topologies hosts drain` does, and `resume` as the heal. No client may notice more than the switchovers."""
 
     name: ClassVar[str] = "drain-host"
+    traits: ClassVar[Traits] = Traits(needs_pulumi=True)
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, targets)

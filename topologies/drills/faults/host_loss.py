@@ -7,6 +7,7 @@ from typing import ClassVar
 
 from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import KillAndKeepDown
 from topologies.errors import Unreachable
@@ -41,6 +42,7 @@ class LoseHost(KillAndKeepDown):
     """Without a switch, everything in the stack's containers on the host is killed, and its engine goes on."""
 
     name: ClassVar[str] = "lose-host"
+    traits: ClassVar[Traits] = Traits(ends_servers=True, hits_endpoints=True, needs_replica=True, uses_power_switch=True)
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], power: PowerSwitch | None) -> None:
         super().__init__(containers, targets)

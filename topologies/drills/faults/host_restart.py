@@ -6,6 +6,7 @@ from typing import ClassVar
 from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.docker.engine.docker_client import docker_client
 from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.host_loss import BOOT_SECONDS, POLL_SECONDS, SWITCH_SECONDS, LoseHost, PowerSwitch
 from topologies.drills.faults.process import Stop
@@ -13,8 +14,9 @@ from topologies.errors import Unreachable
 from topologies.health.diagnosing.guarantees import host_loss_problems
 from topologies.health.diagnosing.problems import shape_problems
 from topologies.health.observing.observation import observe_stack
+from topologies.remedies import Message, Remedy, advised
 from topologies.spreader.steadiness import FLAP_SECONDS
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
 from topologies.util.waiting import Deadline, retry
 
@@ -28,6 +30,16 @@ class RestartHost(LoseHost):
     """A power cut. With a switch, the heal only turns the power on. Without one, the drill starts the containers."""
 
     name: ClassVar[str] = "restart-host"
+    traits: ClassVar[Traits] = Traits(
+        ends_servers=True, hits_endpoints=True, needs_replica=True, uses_power_switch=True, heals_itself=True
+    )
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | Message | None:
+        if inventory.topology == "cluster" and not inventory.spec.get("healing", {}).get("spread"):
+            turn_on = Remedy.UP(inventory.stack, "--set", "healing.spread=true")
+            return advised(f"{drill} needs spreaders, and {inventory.stack} has none", turn_on)
+        return None
 
     def __init__(
         self, containers: StackContainers, targets: Sequence[NodeEntry], power: PowerSwitch | None, access: Access, report: Report

@@ -14,7 +14,7 @@ from docker.errors import APIError
 from topologies.docker.containers.container import TEMPORARY, remove_container, start_container
 from topologies.docker.containers.node_containers import TRIES, run_script
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.servers.node_connections import Fleet
 from topologies.servers.timeouts import Timeouts
@@ -194,6 +194,7 @@ class Partition(_DroppedPackets):
     """
 
     name: ClassVar[str] = "partition"
+    traits: ClassVar[Traits] = Traits(hits_endpoints=True)
 
     def __init__(
         self, containers: StackContainers, targets: Sequence[NodeEntry], others: Sequence[str], direction: Direction = "both"

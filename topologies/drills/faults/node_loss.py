@@ -10,7 +10,7 @@ from topologies.backup.docker_objects import agent_container
 from topologies.docker.state.update_stack import update_stack
 from topologies.docker.volumes.data_volumes import delete_volume
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running
 from topologies.remedies import Remedy
@@ -48,6 +48,7 @@ class RemoveNode(Fault):
     """Container and data volume are removed, as if the machine never came back. Healed by `pulumi up --refresh`."""
 
     name: ClassVar[str] = "remove"
+    traits: ClassVar[Traits] = Traits(ends_servers=True, needs_replica=True, needs_pulumi=True)
     redundancy_includes_healing: ClassVar[bool] = True
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import ClassVar
 
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observing.observation import observe_fleet
 from topologies.health.observing.slots import ClusterSlots, cluster_slots
@@ -47,6 +47,7 @@ class Reshard(Fault):
     """
 
     name: ClassVar[str] = "reshard"
+    traits: ClassVar[Traits] = Traits(moves_slots=True)
 
     def __init__(
         self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report_progress: Callable[[str], None]

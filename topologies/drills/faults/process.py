@@ -8,7 +8,7 @@ from docker.errors import APIError
 
 from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault, wait_for
+from topologies.drills.faults.fault import Fault, Traits, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.spec.default_objectives import failover_bound_seconds
 from topologies.stack.inventory import NodeEntry
@@ -95,6 +95,7 @@ class Kill(Fault):
     """SIGKILL to the server, with the container's restart policy in force. It may restart before the failure is detected."""
 
     name: ClassVar[str] = "kill"
+    traits: ClassVar[Traits] = Traits(ends_servers=True, kills_servers=True)
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
         super().__init__(containers, targets)
@@ -133,6 +134,7 @@ class KillAndKeepDown(Fault):
     """SIGKILL to the whole container. It stays down, because Docker does not restart a container after `docker kill`."""
 
     name: ClassVar[str] = "kill-held"
+    traits: ClassVar[Traits] = Traits(ends_servers=True, kills_servers=True)
 
     def inject(self) -> str:
         self.containers.each(self.targets, lambda node: self.containers.order(node, "kill", "SIGKILL"))
@@ -185,6 +187,7 @@ class Stop(Fault):
     """`docker stop`: SIGTERM, and as much time as the container was given. A primary hands over first."""
 
     name: ClassVar[str] = "stop"
+    traits: ClassVar[Traits] = Traits(ends_servers=True, hits_endpoints=True)
 
     def inject(self) -> str:
         def stop(node: NodeEntry) -> float:

@@ -5,11 +5,13 @@ from typing import ClassVar
 
 from topologies.docker.containers.node_containers import uptime_seconds
 from topologies.drills.faults.containers import StackContainers
+from topologies.drills.faults.fault import Traits
 from topologies.drills.faults.process import RESTART_DELAY_SECONDS, START_SECONDS, Kill
+from topologies.drills.judge.objectives import policy_of
 from topologies.plan.config_files import DATA
 from topologies.servers.elections import has_recent_election
 from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 
 ROUNDING_SECONDS = 0.5
 """Added to the node timeout, because the start script counts the time since an election in whole seconds."""
@@ -23,6 +25,14 @@ class CrashProcess(Kill):
     """A single crash. It keeps its distance from earlier faults, so that neither Docker nor the node sees a crash loop."""
 
     name: ClassVar[str] = "kill-process"
+    traits: ClassVar[Traits] = Traits(ends_servers=True)
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if policy_of(inventory).failover("restart") is None:
+            reason = f"{drill} needs replication.failover_on_crash, which brings no writes back on {inventory.stack}"
+            return f"{reason}; run crash-restart"
+        return None
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access) -> None:
         super().__init__(containers, targets)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from typing import ClassVar
 
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import ensure_all_running, ensure_running
 from topologies.operations.converge.restart import restart_in_place
@@ -22,6 +22,7 @@ class _Restart(Fault):
     """Base of the restart faults. Their evidence is that every target exited with code 0."""
 
     name: ClassVar[str] = "rolling-restart"
+    traits: ClassVar[Traits] = Traits(ends_servers=True, takes_turns=True)
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry]) -> None:
         super().__init__(containers, targets)

@@ -8,7 +8,7 @@ from typing import ClassVar
 
 from topologies.drills import steady_state
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import Fault
+from topologies.drills.faults.fault import Fault, Traits
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.health.observing.observation import observe_stack
 from topologies.operations.rotation.rotate_secrets import Begin, all_of, new_authority, new_certificates, new_passwords, rotate
@@ -19,7 +19,7 @@ from topologies.servers.replies import info_fields, text
 from topologies.servers.tls_handshake import certificate_of, fingerprint_at
 from topologies.spec.durations import seconds_of
 from topologies.spec.user_names import APPLICATION_USER
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.stack import Stack, origin_of
 from topologies.util.progress import Report
 
@@ -42,6 +42,8 @@ class Rotate(Fault):
 
     That lasts as long as the spec says, but at most `grace_seconds`.
     """
+
+    traits: ClassVar[Traits] = Traits(needs_pulumi=True, changes_logins=True)
 
     def __init__(
         self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, grace_seconds: float,
@@ -145,6 +147,14 @@ class RotateCertificates(Rotate):
     """Another certificate for each node, from the same authority."""
 
     name: ClassVar[str] = "rotate-certificates"
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if not inventory.tls:
+            return f"{drill} needs TLS, and {inventory.stack} has none; set tls to preferred or required"
+        if inventory.declared.tls.ca:
+            return f"{drill} replaces what `up` has issued, and {inventory.stack} has certificates of your own (tls.ca)"
+        return None
 
     def _begin(self) -> Begin:
         return partial(new_certificates, base=self._stack.project.folder)

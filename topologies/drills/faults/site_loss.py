@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from topologies.drills.faults.containers import StackContainers
-from topologies.drills.faults.fault import wait_for
+from topologies.drills.faults.fault import Traits, wait_for
 from topologies.drills.faults.fault_failed import FaultFailed
 from topologies.drills.faults.process import START_SECONDS, KillAndKeepDown, ensure_all_running
 from topologies.errors import ToolkitError
@@ -18,7 +18,8 @@ from topologies.operations.promotion import prepare_to_follow, promote, promote_
 from topologies.operations.standby.site import Site, other_site
 from topologies.remedies import Remedy, guide
 from topologies.servers.node_connections import Fleet
-from topologies.stack.inventory import Access, NodeEntry
+from topologies.spec.checks.standby import can_be_site
+from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.stack.lock import SWITCHOVER
 from topologies.stack.stack import locks_of
 from topologies.util.progress import Report
@@ -28,6 +29,13 @@ class LoseSite(KillAndKeepDown):
     """The nodes are marked to restart as a standby, so the two sites never both take writes, even if the drill is killed."""
 
     name: ClassVar[str] = "lose-site"
+    traits: ClassVar[Traits] = Traits(needs_pulumi=True, changes_other_stack=True)
+
+    @classmethod
+    def misfit(cls, drill: str, inventory: Inventory) -> str | None:
+        if not can_be_site(inventory.declared):
+            return f"{drill} needs a standby at a second site, and {inventory.stack} has none"
+        return None
 
     def __init__(self, containers: StackContainers, targets: Sequence[NodeEntry], access: Access, report: Report) -> None:
         super().__init__(containers, targets)
