@@ -15,7 +15,7 @@ from tests.live.shown_output import examples_in, missing_lines
 from tests.live.ssh_servers import SshServers
 from topologies.drills.events import Fault
 from topologies.drills.history import read_history
-from topologies.drills.runner import HISTORY
+from topologies.drills.report.files import HISTORY
 
 IS_ROOT = os.geteuid() == 0
 NOBODY = {"umask": 0o077} | ({"user": "nobody", "group": "nogroup", "extra_groups": ["docker"]} if IS_ROOT else {})

@@ -21,10 +21,11 @@ from topologies.drills.leftover_keys import remove_leftover_keys
 from topologies.drills.load.load_plan import Load, required_acks
 from topologies.drills.lock import drill_lock
 from topologies.drills.report import journal as journals
+from topologies.drills.report.files import COMMAND_LOG
 from topologies.drills.report.journal import Journal, worst_workload_results
 from topologies.drills.run_drills import DrillResult
 from topologies.drills.runner import DrillRequest
-from topologies.drills.user_command import LOG, UserCommand
+from topologies.drills.user_command import UserCommand
 from topologies.drills.workloads.database import parse_postgres_url
 from topologies.drills.workloads.registry import WORKLOADS, choose_workloads
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
@@ -313,7 +314,7 @@ def show_journal(journal: Journal, directory: Path) -> None:
     console.print(table)
     show_workloads(journal)
     for command in journal.commands:
-        console.print(f"run {command.repetition}: {command.sentence}; its output is in {directory / LOG}")
+        console.print(f"run {command.repetition}: {command.sentence}; its output is in {directory / COMMAND_LOG}")
     for problem in journal.problems:
         console.print(f"problem: {problem}")
     console.print(f"{journal.result}: {journal.summary}")

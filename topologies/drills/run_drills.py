@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 
 from topologies.drills.definition import Drill
 from topologies.drills.lock import drill_lock
-from topologies.drills.repetition import STEADY_SECONDS
-from topologies.drills.report import html, journal, junit
+from topologies.drills.report.files import create_folder, save_report
 from topologies.drills.report.journal import Journal
-from topologies.drills.runner import DrillRequest, DrillRunner, create_folder
+from topologies.drills.runner import DrillRequest, DrillRunner
+from topologies.drills.steady_state import STEADY_SECONDS
 from topologies.drills.twin import twin_of
 from topologies.errors import ExitCode, InvalidInput, ToolkitError, UsageError
 from topologies.stack.inventory import Access
@@ -108,7 +108,7 @@ def run_unlocked(access: Access, request: DrillRequest, report_progress: Report)
             notes = (*notes, f"{EARLIER_RUN}. {result.summary}")
             own_access = _current_access(own_access, request.drill)
         result = result.model_copy(update={"stack": access.inventory.stack})
-        _save(result, request)
+        save_report(result, request.directory)
         return result
 
 
@@ -136,14 +136,3 @@ def _stack_for(access: Access, request: DrillRequest, report_progress: Report) -
         command = request.command and replace(request.command, connection=twin.connection)
         notes = (note, *request.notes)
         yield twin.access, replace(request, check_roles=False, patience_seconds=STEADY_SECONDS, notes=notes, command=command)
-
-
-def _save(result: Journal, request: DrillRequest) -> None:
-    try:
-        for save in (journal.save, junit.save, html.save):
-            save(result, request.directory)
-    except OSError as error:
-        raise ToolkitError(
-            f"the report cannot be written to {request.directory}: {error.strerror}; choose another with --report. "
-            f"What was found: {result.result}: {result.summary}"
-        ) from None

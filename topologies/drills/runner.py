@@ -1,12 +1,10 @@
-"""Runs a drill on a stack, all repetitions, and judges its history."""
+"""Runs the drill of a file on a stack, all repetitions, and judges its history."""
 
-import platform
 import random
 import time
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from collections.abc import Sequence
+from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field, replace
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import redis
@@ -14,42 +12,38 @@ import redis
 from topologies.drills import steady_state, user_command
 from topologies.drills.alerts import ExpectedAlerts, alert_notes, with_check
 from topologies.drills.definition import Drill
-from topologies.drills.events import VERSION, Phase, Start
 from topologies.drills.faults.containers import StackContainers
 from topologies.drills.faults.create import Scene, create_fault
+from topologies.drills.faults.fault import Fault
 from topologies.drills.faults.host_loss import PowerSwitch
-from topologies.drills.faults.targets import Roles, choose_targets
-from topologies.drills.history import HistoryFile, read_history
-from topologies.drills.judge.evaluate import Criteria, judge_history
+from topologies.drills.faults.targets import Roles, choose_targets, may_take_whole_shard
+from topologies.drills.judge.evaluate import Criteria
 from topologies.drills.judge.objectives import objectives_of, policy_of
 from topologies.drills.judge.verdict import Check
 from topologies.drills.kept_files import remove_own_kept_files, undecided_folders
-from topologies.drills.leftover_keys import remove_leftover_keys
-from topologies.drills.load.load_plan import Load, adapt_load
-from topologies.drills.load.processes import LoadProcesses, LoadRequest, start_load
-from topologies.drills.repetition import RECOVERY_SECONDS, STEADY_SECONDS, RepetitionRun, wait_until_steady
-from topologies.drills.report.journal import Circumstances, CommandResult, DrillSummary, Journal, write_up
+from topologies.drills.load.load_plan import Load, adapt_load, with_declared_writes
+from topologies.drills.one_fault import OneFault
+from topologies.drills.recording import Recording, Setup
+from topologies.drills.repetition import Remarks, RepetitionRun
+from topologies.drills.report.journal import CommandResult, DrillSummary, Journal
+from topologies.drills.stack_target import (
+    Clients,
+    StackTarget,
+    describe_stack,
+    drift_notes,
+    restore_published_primary,
+    restore_spread,
+)
+from topologies.drills.steady_state import STEADY_SECONDS, wait_until_steady
 from topologies.drills.user_command import UserCommand
 from topologies.drills.workloads.registry import why_unsupported
 from topologies.errors import InvalidInput, ToolkitError
-from topologies.health.diagnosing.hosts import majority_warnings
-from topologies.health.observing.drift import settings_drift
-from topologies.health.observing.observation import Observation, observe_stack
-from topologies.monitoring.operations import mark_operation
-from topologies.operations.converge.hand_back import hand_back
-from topologies.operations.converge.spread_primaries import spread_primaries
-from topologies.remedies import Remedy
 from topologies.servers.announcements import announced_operation
-from topologies.servers.node_connections import Fleet
 from topologies.spec.failover_time import failover_bound
 from topologies.stack.inventory import Access, Inventory, NodeEntry
 from topologies.util.progress import Report
 
-HISTORY = "history.jsonl"
-REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html", user_command.LOG)
 ROLES_NOT_CHECKED = "Roles after another `pulumi up`: not checked."
-TIDY_SECONDS = 20.0
-"""Timeout for removing the keys of a drill that ended early."""
 LASTS_UNTIL_HEALED = frozenset({"crash", "hang", "partition", "split", "power-loss", "quorum", "disk", "data-loss"})
 """Kinds of faults after which writes come back only with the heal, unless a replica takes over."""
 
@@ -79,20 +73,6 @@ class DrillRequest:
     command: UserCommand | None = None
 
 
-@contextmanager
-def _refuse_folder(directory: Path) -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        raise InvalidInput(f"{directory} cannot hold the report: {error.strerror}; choose another with --report") from None
-
-
-def create_folder(directory: Path) -> None:
-    """Create the folder of a report. Raises InvalidInput if that is not possible."""
-    with _refuse_folder(directory):
-        directory.mkdir(parents=True, exist_ok=True)
-
-
 class DrillRunner:
     """One drill on one stack."""
 
@@ -102,21 +82,17 @@ class DrillRunner:
         if needs_takeover(drill, inventory):
             drill = drill.model_copy(update={"then": "takeover"})
         self._access = access
-        self._request = request = replace(request, drill=drill)
+        self._request = replace(request, drill=drill)
         self._drill = drill
         self._report_progress = report_progress
-        self._containers = StackContainers(inventory)
-        self._load = adapt_load(load_of(request, inventory), inventory)
-        self._criteria = criteria_of(request, self._load, inventory)
+        self._load = adapt_load(load_of(self._request, inventory), inventory)
+        self._criteria = criteria_of(self._request, self._load, inventory)
         self._chance = random.Random(request.seed)  # noqa: S311 - choices that a seed repeats
-        self._run_id = f"{request.seed:x}-{int(time.time()):x}"
-        self._clock_origin: int | None = None
-        self._lanes = 0
-        self._problems: list[str] = []
-        self._notes = [*drill.notes, *request.notes, *([] if request.check_roles else [ROLES_NOT_CHECKED])]
+        self._remarks = Remarks(notes=[*drill.notes, *request.notes])
+        if not request.check_roles:
+            self._remarks.notes.append(ROLES_NOT_CHECKED)
         self._commands: list[CommandResult] = []
         self._alert_checks: dict[int, Check | None] = {}
-        self._interrupted = False
 
     def run(self) -> Journal:
         """Run all repetitions. The caller holds the lock of the stack.
@@ -126,194 +102,169 @@ class DrillRunner:
         """
         self._require_fit()
         with nullcontext() if self._drill.traits.heals_itself else announced_operation(self._access):
+            self._prepare_stack()
             return self._run_repetitions()
 
-    def _run_repetitions(self) -> Journal:
-        started = _now()
-        wait_until_steady(self._access, self._request.patience_seconds, self._report_progress)
-        observation = steady_state.require_steady(self._access)
-        if self._drill.traits.ends_servers:
-            ends_all = self._drill.fault.target == "all" and not self._drill.traits.takes_turns
-            if ends_all or not self._access.inventory.replicas:
-                observation = steady_state.save_files(self._access, observation)
-            steady_state.require_other_copies(observation, self._access.inventory, ends_all)
-        self._note_drift(observation)
-        kept_before = undecided_folders(self._access)
-        with self._new_history() as history:
-            for number in range(1, self._request.repetitions + 1):
-                self._run_repetition(number, history)
-                if self._problems:
-                    break
-        self._hand_back()
-        if not self._problems:
-            self._notes += remove_own_kept_files(self._access, kept_before)
-        judged = judge_history(lambda: read_history(history.path), self._criteria)
-        repetitions = [with_check(repetition, self._alert_checks.get(repetition.number)) for repetition in judged]
-        circumstances = self._circumstances(started)
-        return write_up(circumstances, repetitions, _now(), self._problems, self._notes, self._interrupted, self._commands)
-
     def _require_fit(self) -> None:
-        inventory, workloads = self._access.inventory, self._request.workloads
-        misfit = self._drill.misfit(inventory) or why_unsupported(workloads, inventory)
+        inventory = self._access.inventory
+        workloads = self._request.workloads
         if workloads and self._drill.fault.clients_inside and not self._request.in_network:
-            misfit = (
+            raise InvalidInput(
                 f"{self._drill.name} cuts off some instances, so workloads must run in the stack's network: "
                 "leave out --clients-on host"
             )
-        if misfit:
+        if misfit := self._drill.misfit(inventory) or why_unsupported(workloads, inventory):
             raise InvalidInput(misfit)
 
-    def _new_history(self) -> HistoryFile:
-        directory = self._request.directory
-        create_folder(directory)
-        with _refuse_folder(directory):
-            for name in REPORT_FILES:
-                (directory / name).unlink(missing_ok=True)
-            return HistoryFile(directory / HISTORY)
+    def _prepare_stack(self) -> None:
+        wait_until_steady(self._access, self._request.patience_seconds, self._report_progress)
+        observation = steady_state.require_steady(self._access)
+        roles = steady_state.current_roles(observation, steady_state.with_live_shards(self._access, observation).inventory)
+        choose_targets(self._drill.fault.target, roles, random.Random())  # noqa: S311 - only to refuse a target that is missing
+        if ends_all_copies(self._drill, self._access.inventory):
+            steady_state.protect_data(self._access, observation)
+        self._remarks.notes += drift_notes(self._access, observation, self._report_progress)
 
-    def _run_repetition(self, number: int, history: HistoryFile) -> None:
+    def _run_repetitions(self) -> Journal:
+        request = self._request
+        remarks = self._remarks
+        kept_before = undecided_folders(self._access)
+        recording = Recording(request.directory, seed=request.seed, remarks=remarks, report_progress=self._report_progress)
+        for number in range(1, request.repetitions + 1):
+            self._run_repetition(number, recording)
+            if remarks.problems:
+                break
+        if not recording.is_interrupted:
+            remarks.notes += restore_published_primary(self._access, self._report_progress)
+        if not remarks.problems:
+            remarks.notes += remove_own_kept_files(self._access, kept_before)
+        judged = recording.judge(self._criteria)
+        repetitions = [with_check(repetition, self._alert_checks.get(repetition.number)) for repetition in judged]
+        return recording.journal(self._setup(), repetitions, self._commands)
+
+    def _run_repetition(self, number: int, recording: Recording) -> None:
         """Run one repetition. An error is recorded as a problem in the journal, and ends the drill."""
+        target = None
         try:
             if number > 1:
                 wait_until_steady(self._access, STEADY_SECONDS, self._report_progress)
-            self._break_and_heal(number, history)
-        except KeyboardInterrupt:
-            self._interrupted = True
-            self._problems.append(f"interrupted in repetition {number}")
-        except OSError as error:
-            self._problems.append(f"repetition {number}: the history cannot be written: {error.strerror}")
-        except (ToolkitError, redis.RedisError) as error:
-            self._problems.append(f"repetition {number}: {error!s}")
-        if self._problems:  # its clients may have ended before they could remove what they wrote
-            found = remove_leftover_keys(self._access, TIDY_SECONDS)
-            left = [name for name, answer in found.items() if isinstance(answer, ToolkitError)]
-            heal = Remedy.HEAL_DRILL(self._access.inventory.stack, when="to remove them")
-            self._notes += [f"Keys of the drill may be left on {', '.join(left)}; {heal!s}"] if left else []
+            target = self._new_target(number)
+            nodes = self._aim(target)
+            with recording.repetition(number, target) as run:
+                self._break_and_heal(run, target, nodes)
+            self._remarks.notes += restore_spread(self._access, self._report_progress)
+        except (KeyboardInterrupt, OSError, ToolkitError, redis.RedisError) as error:
+            recording.note_failure(number, error)
+        if self._remarks.problems and target is not None:  # its clients may have ended before they could remove their keys
+            self._remarks.notes += target.remove_leftovers()
 
-    def _break_and_heal(self, number: int, history: HistoryFile) -> None:
-        observation = steady_state.require_steady(self._access)
-        access = steady_state.with_live_shards(self._access, observation)
-        roles = steady_state.current_roles(observation, access.inventory)
-        slots = steady_state.current_slots(observation, access.inventory)
-        targets = self._add_companions(choose_targets(self._drill.fault.target, roles, self._chance), roles)
-        hit_shards = sorted({node.shard for node in targets if not node.is_sentinel})
-        if self._drill.fault.hits_machines:  # the clients must survive
-            inventory = access.inventory.with_helpers_beside({node.docker_host for node in targets})
-            access = access.model_copy(update={"inventory": inventory})
-        containers = StackContainers(access.inventory)
-        request, run_id = self._request, f"{self._run_id}-{number}"
-        own_load = request.command
-        load_request = LoadRequest(
-            access=access, load=self._load, run=run_id, slots=slots, in_network=request.in_network, first_lane=self._lanes,
-            cut_off_shards=hit_shards if self._drill.fault.clients_inside else (), workloads=request.workloads,
-            seed=request.seed + number, origin_url=request.origin_url,
-        )  # fmt: skip
-        with (
-            mark_operation(self._access.inventory, f"drill {self._drill.name}") as note_phase,
-            start_load(load_request, containers, history, self._clock_origin) as load,
-            user_command.connected(own_load, access, self._report_progress) if own_load else nullcontext() as command,
-        ):
-            self._lanes += len(load.shard_of_lane)
-            self._start_history(load, history)
-            scene = Scene(
-                containers, access, request.in_network,
-                lambda shard: steady_state.probe_key(shard, slots, run_id), self._report_progress, load.renew_logins,
-                request.power, has_host_clients=request.command is not None,
-            )  # fmt: skip
-            fault = create_fault(self._drill.fault, scene, targets, is_taken_over=self._drill.then == "takeover")
-            history.add(Phase(load.clock.now(), "begin", number))
-            self._report_progress(f"run {number}: {self._load.summary}; target {', '.join(fault.names)}")
-            warm_up = command.warm_up_left if command else 0.0
-            run = RepetitionRun(
-                number=number, drill=self._drill, access=access, slots=slots, run_id=run_id, fault=fault, load=load,
-                history=history, steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up),
-                recovery_seconds=self._recovery_seconds(), check_roles=request.check_roles and number == request.repetitions,
-                report_progress=self._report_progress, note_phase=note_phase, notes=self._notes, problems=self._problems,
-                alerts=ExpectedAlerts(access.inventory, self._drill.alerts),
-            )  # fmt: skip
+    def _new_target(self, number: int) -> StackTarget:
+        request = self._request
+        clients = Clients(
+            load=self._load,
+            in_network=request.in_network,
+            workloads=request.workloads,
+            seed=request.seed + number,
+            origin_url=request.origin_url,
+        )
+        return StackTarget(self._access, drill=self._drill.name, clients=clients, report_progress=self._report_progress)
+
+    def _aim(self, target: StackTarget) -> list[NodeEntry]:
+        """Choose the nodes that the fault hits, and place the clients to suit them."""
+        plan = self._drill.fault
+        nodes = list(choose_targets(plan.target, target.roles, self._chance))
+        nodes += self._companions(nodes, target.roles)
+        if plan.hits_machines:
+            target.keep_clients_off({node.docker_host for node in nodes})
+        if plan.clients_inside:
+            target.add_cut_off_clients(sorted({node.shard for node in nodes if not node.is_sentinel}))
+        return nodes
+
+    def _companions(self, nodes: Sequence[NodeEntry], roles: Roles) -> list[NodeEntry]:
+        """The replicas that are cut off together with their primary."""
+        companions = []
+        for node in nodes:
+            companions += self._chance.sample(roles.in_shard("replica", node.shard), self._drill.fault.companions)
+        return companions
+
+    def _break_and_heal(self, run: RepetitionRun, target: StackTarget, nodes: Sequence[NodeEntry]) -> None:
+        request = self._request
+        own_load = user_command.connected(request.command, target.access, self._report_progress) if request.command else None
+        with own_load or nullcontext() as command:
+            fault = self._create_fault(run, target, nodes)
+            run.report(f"{self._load.summary}; target {', '.join(fault.names)}")
+            warm_up_seconds = command.warm_up_left if command else 0.0
+            scenario = OneFault(
+                run=run,
+                target=target,
+                drill=self._drill,
+                fault=fault,
+                alerts=ExpectedAlerts(target.access.inventory, self._drill.alerts),
+                steady_seconds=max(self._drill.steady_seconds, 2 * self._load.request_timeout, warm_up_seconds),
+                recovery_seconds=self._recovery_seconds(target),
+                check_roles=request.check_roles and run.number == request.repetitions,
+            )
             try:
-                run.run()
+                scenario.play()
             finally:
                 self._access = fault.current_access(self._access)
-            self._alert_checks[number] = run.alerts.check(run.fault_time, run.heal_time)
-            self._notes += alert_notes(self._access.inventory, run.fault_time, time.time())
+                target.access = fault.current_access(target.access)
+            self._alert_checks[run.number] = scenario.alerts.check(scenario.fault_time, scenario.heal_time)
+            self._remarks.notes += alert_notes(self._access.inventory, scenario.fault_time, time.time())
             if command:
-                self._report_progress(f"run {number}: waiting for your command to end")
-                self._commands.append(command.result(number, run.fault_time, request.directory))
-        self._spread_primaries()
+                run.report("waiting for your command to end")
+                self._commands.append(command.result(run.number, scenario.fault_time, request.directory))
 
-    def _note_drift(self, observation: Observation) -> None:
-        """Note in the report which settings differ from the spec, because the drill tests the stack as it runs."""
-        with Fleet(self._access) as fleet:
-            for drift in settings_drift(fleet, self._access, observation):
-                self._notes.append(f"Not as declared: {drift}")
-                self._report_progress(self._notes[-1])
+    def _create_fault(self, run: RepetitionRun, target: StackTarget, nodes: Sequence[NodeEntry]) -> Fault:
+        scene = Scene(
+            containers=StackContainers(target.access.inventory),
+            access=target.access,
+            clients_in_network=self._request.in_network,
+            probe_keys=target.probe_key,
+            report_progress=self._report_progress,
+            renew_logins=run.load.renew_logins,
+            power=self._request.power,
+            has_host_clients=self._request.command is not None,
+        )
+        return create_fault(self._drill.fault, scene, nodes, is_taken_over=self._drill.then == "takeover")
 
-    def _hand_back(self) -> None:
-        """Switch back to the node that the URL of a plain replication points at; the drill may have demoted it."""
-        published = self._access.inventory.published_primary
-        if published is None or self._interrupted:
-            return
-        try:
-            hand_back(self._access, published, self._report_progress)
-        except ToolkitError as error:
-            self._notes.append(f"{published} could not take the role of primary back: {error!s}")
-
-    def _spread_primaries(self) -> None:
-        """Spread the primaries again if failovers have left the majority dependent on one Docker host.
-
-        Otherwise the next drill would only find that weakness.
-        """
-        inventory = self._access.inventory
-        if inventory.is_on_hosts and list(majority_warnings(observe_stack(self._access), inventory)):
-            try:
-                spread_primaries(self._access, self._report_progress)
-            except ToolkitError as error:
-                self._notes.append(f"The primaries could not be spread over the hosts again: {error!s}")
-
-    def _start_history(self, load: LoadProcesses, history: HistoryFile) -> None:
-        """Write the first record, once: all repetitions share one clock origin."""
-        if self._clock_origin is None:
-            inventory, clock = self._access.inventory, load.clock
-            self._clock_origin = clock.origin
-            wall = (datetime.now(UTC) - timedelta(seconds=clock.now() / 1e9)).isoformat(timespec="milliseconds")
-            description = f"monotonic clock of the Docker host, known to {clock.error / 1e6:.2f} ms"
-            history.add(Start(VERSION, self._run_id, inventory.stack, inventory.topology, description, clock.origin, wall))
-
-    def _recovery_seconds(self) -> float:
+    def _recovery_seconds(self, target: StackTarget) -> float:
         """How long to wait for writes while the fault is in force; 0 if only the heal can bring them back."""
-        bound = failover_bound(self._criteria.policy.timing, self._drill.kind)
+        bound = failover_bound(policy_of(self._access.inventory).timing, self._drill.kind)
         if bound is not None:
             return 2 * bound.with_slack + 5
-        return 0.0 if self._drill.kind in LASTS_UNTIL_HEALED else RECOVERY_SECONDS
+        return 0.0 if self._drill.kind in LASTS_UNTIL_HEALED else target.recovery_seconds
 
-    def _add_companions(self, targets: Sequence[NodeEntry], roles: Roles) -> tuple[NodeEntry, ...]:
-        """Extend the targets by the replicas that are cut off together with their primary."""
-        count = self._drill.fault.companions
-        companions = [
-            one for node in targets if count for one in self._chance.sample(roles.in_shard("replica", node.shard), count)
-        ]
-        return (*targets, *companions)
-
-    def _circumstances(self, started: str) -> Circumstances:
-        inventory, drill, request = self._access.inventory, self._drill, self._request
-        return Circumstances(
+    def _setup(self) -> Setup:
+        drill = self._drill
+        request = self._request
+        return Setup(
             drill=DrillSummary(
-                name=drill.name, title=drill.title, description=drill.description, kind=drill.kind,
+                name=drill.name,
+                title=drill.title,
+                description=drill.description,
+                kind=drill.kind,
                 plan=drill.model_dump(mode="json"),
             ),
-            stack=inventory.stack,
-            topology=inventory.topology,
-            engine=f"{inventory.engine.name} {inventory.engine.version}",
-            versions={"redis-py": redis.__version__, "python": platform.python_version(), "image": inventory.engine.image},
-            spec=inventory.spec,
+            target=describe_stack(self._access.inventory),
             objectives=self._criteria.objectives.model_dump(mode="json"),
             workload={
-                "summary": self._load.summary, "seed": request.seed, "from": "network" if request.in_network else "host",
-                "uses": list(request.workloads), **asdict(self._load),
+                "summary": self._load.summary,
+                "seed": request.seed,
+                "from": "network" if request.in_network else "host",
+                "uses": list(request.workloads),
+                **asdict(self._load),
             },
-            started=started,
-        )  # fmt: skip
+        )
+
+
+def ends_all_copies(drill: Drill, inventory: Inventory) -> bool:
+    """Whether the fault can end every server of a shard at once, so that only their files keep its data."""
+    if not drill.traits.ends_servers:
+        return False
+    if inventory.replicas == 0:
+        return True
+    return may_take_whole_shard(drill.fault.target) and not drill.traits.takes_turns
 
 
 def needs_takeover(drill: Drill, inventory: Inventory) -> bool:
@@ -350,11 +301,4 @@ def load_of(request: DrillRequest, inventory: Inventory) -> Load:
         load = replace(load, reconnect_every=wanted.reconnect_every, patience_seconds=wanted.patience_seconds)
         if wanted.mode is not None:
             return replace(load, mode=wanted.mode, acks=inventory.replicas if wanted.acks == "all" else wanted.acks)
-    if policy_of(inventory).writes != "wait-all":
-        return load
-    mode = "wait" if load.mode == "plain" else load.mode
-    return replace(load, mode=mode, acks=inventory.replicas)
-
-
-def _now() -> str:
-    return datetime.now(UTC).isoformat(timespec="seconds")
+    return with_declared_writes(load, inventory)

@@ -1,5 +1,6 @@
 """What a drill needs to know about the running stack: is it healthy, who is primary, does each node accept writes."""
 
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
@@ -21,9 +22,14 @@ from topologies.remedies import Remedy
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.replies import format_slots
 from topologies.stack.inventory import Access, Inventory, NodeEntry
+from topologies.util.progress import Report
 from topologies.util.waiting import Deadline
 
 REFUSALS = (redis.ResponseError, redis.BusyLoadingError)
+STEADY_SECONDS = 90.0
+POLL_SECONDS = 0.25
+PAUSE_PER_PROCESSOR_SECOND = 4
+"""A look at a hundred nodes takes seconds of CPU time from the clients, so a longer pause follows it."""
 
 
 def _examine(access: Access) -> tuple[Observation, Diagnosis]:
@@ -49,6 +55,27 @@ def is_worth_waiting(access: Access, deadline: Deadline, work: DataWork, problem
     return bool(deadline.left) and work.advances(observe_stack(access))
 
 
+def wait_until_steady(access: Access, seconds: float, report_progress: Report, settle_seconds: float = 0.0) -> str | None:
+    """Wait until the stack is healthy; returns what is still wrong after `seconds`, else None.
+
+    It has to be healthy `settle_seconds` later, too: a failover may begin just after the fault that caused it has ended.
+    """
+    deadline = Deadline("a healthy stack", seconds, POLL_SECONDS)
+    work = DataWork(report_progress)
+    while True:
+        used_before = time.process_time()
+        problem = find_problem(access)
+        if problem is None and settle_seconds:
+            time.sleep(settle_seconds)  # without a look meanwhile, which would take processor time from the clients
+            problem = find_problem(access)
+        if problem is None or not is_worth_waiting(access, deadline, work, problem):
+            break
+        time.sleep(max(0.0, PAUSE_PER_PROCESSOR_SECOND * (time.process_time() - used_before) - POLL_SECONDS))
+    if problem and seconds:
+        report_progress(f"  not healthy after {seconds:g} s: {problem}")
+    return problem
+
+
 def require_steady(access: Access) -> Observation:
     """An observation of the healthy stack. Raises CheckFailed if it is not healthy or a server answers that is not ours."""
     observation, found = _examine(access)
@@ -60,25 +87,18 @@ def require_steady(access: Access) -> Observation:
     return observation
 
 
-def save_files(access: Access, observation: Observation) -> Observation:
-    """Snapshot the primaries that have unsaved changes, because a killed server saves nothing.
+def protect_data(access: Access, observation: Observation) -> None:
+    """Prepare for the end of all copies of a shard: a killed server saves nothing, so the primaries write a snapshot first.
 
-    Returns the observation after that.
+    Raises CheckFailed if some data of the user stays in memory only.
     """
-    if accepts_loss(access.inventory):
-        return observation
-    with Fleet(access) as fleet:
-        return save_changes(fleet, access.inventory, observation, [node.name for node in observation.nodes if node.is_primary])
-
-
-def require_other_copies(observation: Observation, inventory: Inventory, ends_all: bool) -> None:
-    """Raise CheckFailed if the drill would end servers whose memory holds the only copy of the user's data.
-
-    `ends_all`: all servers end together; otherwise replicas keep the data.
-    """
-    if accepts_loss(inventory) or (inventory.replicas and not ends_all):
+    inventory = access.inventory
+    if accepts_loss(inventory):
         return
-    if lost := data_in_memory_only(observation):
+    primaries = [node.name for node in observation.nodes if node.is_primary]
+    with Fleet(access) as fleet:
+        saved = save_changes(fleet, inventory, observation, primaries)
+    if lost := data_in_memory_only(saved):
         raise CheckFailed(
             f"this drill would delete the data of stack {inventory.stack}: {lost}. Use another stack",
             Remedy.ALLOW_LOSS(inventory.stack, when="to run it on this one"),

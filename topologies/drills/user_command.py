@@ -16,13 +16,13 @@ from urllib.parse import quote
 
 from topologies.drills.first_use import FIRST_USE_SECONDS, FirstUse
 from topologies.drills.judge.verdict import Verdict
+from topologies.drills.report.files import COMMAND_LOG
 from topologies.drills.report.journal import CommandResult
 from topologies.stack.connection_variables import variables
 from topologies.stack.inventory import Access
 from topologies.throwaway.isolation import without_connection
 from topologies.util.progress import Report
 
-LOG = "command.log"
 STOP_SECONDS = 5.0
 CONTROL_SECONDS = 2.0
 TAIL_LINES, LINE_CHARACTERS = 20, 500
@@ -96,7 +96,7 @@ class RunningCommand:
         verdict, sentence = judge_command(code, was_stopped, self._ended > fault_time, self._has_connected)
         return CommandResult(
             repetition=repetition, command=self._command.redacted(self._command.line), exit_code=code, verdict=verdict,
-            seconds=round(self._ended - self._began, 3), sentence=sentence, last_lines=self._save_output(directory / LOG),
+            seconds=round(self._ended - self._began, 3), sentence=sentence, last_lines=self._save_output(directory / COMMAND_LOG),
         )  # fmt: skip
 
     def stop(self) -> None:

@@ -44,7 +44,7 @@ def run_with(
             return end
 
     monkeypatch.setattr(run_drills, "DrillRunner", Runner)
-    monkeypatch.setattr(run_drills, "_save", lambda *_: None)
+    monkeypatch.setattr(run_drills, "save_report", lambda *_: None)
     monkeypatch.setattr(run_drills, "drill_lock", lambda *_: nullcontext())
     access = access or cast(Access, SimpleNamespace(inventory=inventory_of("cluster")))
     found: list[DrillResult] = []

@@ -1,5 +1,6 @@
 """What a drill may do to the data that the user has in the stack."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
@@ -8,33 +9,44 @@ from redis.crc import key_slot
 from tests.unit.observations import formed, inventory_of, observed, replicated, server
 from topologies.drills import steady_state
 from topologies.drills.definition import catalogue
-from topologies.drills.runner import needs_takeover
-from topologies.drills.steady_state import require_other_copies
+from topologies.drills.faults.plan import FaultPlan
+from topologies.drills.runner import ends_all_copies, needs_takeover
+from topologies.drills.steady_state import protect_data
 from topologies.errors import CheckFailed
 from topologies.stack.inventory import Access, Credentials, NodeEntry
 
 
-@pytest.mark.parametrize(
-    ("topology", "keys", "ends_all", "accepts_loss", "refused"),
-    [
-        ("standalone", 5, False, False, True),
-        ("standalone", 0, False, False, False),
-        ("standalone", 5, False, True, False),
-        ("replication", 5, False, False, False),
-        ("replication", 5, True, False, True),
-    ],
-)
+@pytest.mark.parametrize(("keys", "accepts_loss", "refused"), [(5, False, True), (0, False, False), (5, True, False)])
 def test_data_that_only_the_servers_to_be_ended_have_in_memory_is_not_deleted_by_a_drill(
-    topology: str, keys: int, ends_all: bool, accepts_loss: bool, refused: bool
+    monkeypatch: pytest.MonkeyPatch, keys: int, accepts_loss: bool, refused: bool
 ) -> None:
-    inventory = inventory_of(topology, change={"accept_loss": accepts_loss})
+    inventory = inventory_of("replication", change={"accept_loss": accepts_loss})
     states = {name: replace(state, info=server(keys=keys), forgets_at_stop=True) for name, state in replicated(inventory).items()}
     seen = observed(inventory, states)
-    if refused:
-        with pytest.raises(CheckFailed, match="this drill would delete the data"):
-            require_other_copies(seen, inventory, ends_all)
-    else:
-        require_other_copies(seen, inventory, ends_all)
+    monkeypatch.setattr(steady_state, "Fleet", nullcontext)
+    monkeypatch.setattr(steady_state, "save_changes", lambda *_: seen)
+    with pytest.raises(CheckFailed) if refused else nullcontext():
+        protect_data(Access(inventory=inventory, credentials=Credentials.of({})), seen)
+
+
+@pytest.mark.parametrize(
+    ("action", "target", "topology", "expected"),
+    [
+        ("kill", "primary", "standalone", True),
+        ("hang", "primary", "standalone", False),
+        ("rolling-restart", "all", "standalone", True),
+        ("rolling-restart", "all", "cluster", False),
+        ("kill", "primary", "cluster", False),
+        ("kill", "primaries", "cluster", False),
+        ("kill", "one of nodes", "cluster", False),
+        ("kill", "all", "cluster", True),
+        ("stop", "shard", "cluster", True),
+        ("kill-held", "majority of nodes", "cluster", True),
+    ],
+)
+def test_the_data_is_protected_whenever_a_whole_shard_can_end(action: str, target: str, topology: str, expected: bool) -> None:
+    drill = catalogue()["restart-all"].model_copy(update={"fault": FaultPlan(do=action, target=target)})
+    assert ends_all_copies(drill, inventory_of(topology)) is expected
 
 
 @pytest.mark.parametrize(

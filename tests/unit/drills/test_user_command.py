@@ -6,7 +6,8 @@ import os
 import pytest
 
 from topologies.drills.judge.verdict import Verdict
-from topologies.drills.user_command import LOG, UserCommand, judge_command, running
+from topologies.drills.report.files import COMMAND_LOG
+from topologies.drills.user_command import UserCommand, judge_command, running
 
 CONNECTION = {
     "username": "app", "password": "s3cret", "network": "shop", "ca": "CERTIFICATE",
@@ -40,7 +41,7 @@ def test_it_gets_the_connection_and_its_output_is_kept_without_the_password(tmp_
         result = command.result(1, 0.0, tmp_path)
     assert (result.exit_code, result.verdict) == (3, Verdict.FALSE)
     assert result.last_lines == ("rediss://app:***@127.0.0.1:7000/0", "CERTIFICATE")
-    assert (tmp_path / LOG).read_text() == "\n".join(result.last_lines)
+    assert (tmp_path / COMMAND_LOG).read_text() == "\n".join(result.last_lines)
 
 
 def test_it_does_not_inherit_the_sentinels_of_another_stack(tmp_path, monkeypatch):

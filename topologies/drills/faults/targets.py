@@ -91,9 +91,19 @@ TARGETS: dict[str, Callable[..., list[NodeEntry]]] = {
 """What a target may be, as a pattern, and the function that chooses the nodes; it gets the words in brackets."""
 
 
+def may_take_whole_shard(target: str) -> bool:
+    """Whether a target can mean a primary together with all its replicas."""
+    words = _plain(target)
+    return words in ("all", "nodes", "shard") or (words.endswith(" of nodes") and words != "one of nodes")
+
+
+def _plain(target: str) -> str:
+    return " ".join(target.replace("-", " ").split())
+
+
 def choose_targets(target: str, roles: Roles, chance: random.Random) -> tuple[NodeEntry, ...]:
     """The nodes that `target` means now; `chance` decides where it leaves a choice. Raises UsageError."""
-    text = " ".join(target.replace("-", " ").split())
+    text = _plain(target)
     for pattern, choose in TARGETS.items():
         if match := re.fullmatch(pattern, text):
             if nodes := choose(roles, chance, *match.groups()):

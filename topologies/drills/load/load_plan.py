@@ -6,6 +6,7 @@ from typing import Any
 
 from redis.crc import key_slot
 
+from topologies.drills.judge.objectives import policy_of
 from topologies.drills.load.client_containers import CUT_OFF
 from topologies.drills.load.process_settings import ClientSettings, DataNode, Discovery, LaneSettings, Mode
 from topologies.drills.workloads.player import WorkloadSettings
@@ -90,6 +91,14 @@ def adapt_load(load: Load, inventory: Inventory) -> Load:
         return load
     rate = min(load.rate, load.clients * SYNCS_PER_SECOND) if load.rate else 0.0
     return replace(load, rate=rate, acks_ms=SYNC_MS, request_timeout=SYNC_MS / 1000 + load.request_timeout)
+
+
+def with_declared_writes(load: Load, inventory: Inventory) -> Load:
+    """The load with a wait for all replicas, if the objective `writes: wait-all` says that applications do so."""
+    if policy_of(inventory).writes != "wait-all":
+        return load
+    mode = "wait" if load.mode == "plain" else load.mode
+    return replace(load, mode=mode, acks=inventory.replicas)
 
 
 def plan_lanes(

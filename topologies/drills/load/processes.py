@@ -128,10 +128,10 @@ class LoadProcesses:
             operations += stopped["operations"]
         return operations
 
-    def read_back(self) -> None:
+    def read_back(self, *, may_have_evicted: bool) -> None:
         """The final read. Whatever cannot be read is in the history as such."""
         for process in (*self.workloads, *self.clients.values()):
-            process.ask("audit", within=READ_BACK_SECONDS * 10, seconds=READ_BACK_SECONDS)
+            process.ask("audit", within=READ_BACK_SECONDS * 10, seconds=READ_BACK_SECONDS, may_have_evicted=may_have_evicted)
 
     def remove_keys(self) -> int:
         """Remove what the clients wrote; returns how many keys are left."""

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from topologies.drills import repetition, steady_state
-from topologies.drills.repetition import wait_until_steady
+from topologies.drills import steady_state
+from topologies.drills.steady_state import wait_until_steady
 
 
 @pytest.mark.parametrize(
@@ -19,7 +19,7 @@ def test_the_wait_ends_after_a_whole_healthy_second(
 ) -> None:
     slept: list[float] = []
     clock = SimpleNamespace(monotonic=lambda: sum(slept), sleep=slept.append, process_time=lambda: 0)
-    monkeypatch.setattr(repetition, "time", clock)
+    monkeypatch.setattr(steady_state, "time", clock)
     monkeypatch.setattr("topologies.util.waiting.time", clock)
     monkeypatch.setattr(steady_state, "find_problem", lambda _: "two primaries" if begins <= sum(slept) < ends else None)
     monkeypatch.setattr(steady_state, "observe_stack", lambda _: SimpleNamespace(nodes=()))
@@ -37,7 +37,7 @@ def test_looks_at_a_large_stack_take_a_fifth_of_a_processor(monkeypatch: pytest.
         return "a replica is loading" if len(used) < 3 else None
 
     clock = SimpleNamespace(monotonic=lambda: sum(slept + used), sleep=slept.append, process_time=lambda: sum(used))
-    monkeypatch.setattr(repetition, "time", clock)
+    monkeypatch.setattr(steady_state, "time", clock)
     monkeypatch.setattr("topologies.util.waiting.time", clock)
     monkeypatch.setattr(steady_state, "find_problem", look)
     access: Any = None

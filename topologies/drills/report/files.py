@@ -1,0 +1,48 @@
+"""The folder of a report."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from topologies.drills.report import html, journal, junit
+from topologies.drills.report.journal import Journal
+from topologies.errors import InvalidInput, ToolkitError
+
+HISTORY = "history.jsonl"
+COMMAND_LOG = "command.log"
+REPORT_FILES = (HISTORY, "journal.json", "junit.xml", "report.html", COMMAND_LOG)
+
+
+@contextmanager
+def _refuse_folder(directory: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise InvalidInput(f"{directory} cannot hold the report: {error.strerror}; choose another with --report") from None
+
+
+def create_folder(directory: Path) -> None:
+    """Create the folder of a report. Raises InvalidInput if that is not possible."""
+    with _refuse_folder(directory):
+        directory.mkdir(parents=True, exist_ok=True)
+
+
+def new_history(directory: Path) -> None:
+    """Replace an earlier report by an empty history. Raises InvalidInput if that is not possible."""
+    create_folder(directory)
+    with _refuse_folder(directory):
+        for name in REPORT_FILES:
+            (directory / name).unlink(missing_ok=True)
+        (directory / HISTORY).touch()
+
+
+def save_report(result: Journal, directory: Path) -> None:
+    """Write the files that follow from the journal. Raises ToolkitError with the result if that is not possible."""
+    try:
+        for save in (journal.save, junit.save, html.save):
+            save(result, directory)
+    except OSError as error:
+        raise ToolkitError(
+            f"the report cannot be written to {directory}: {error.strerror}; choose another with --report. "
+            f"What was found: {result.result}: {result.summary}"
+        ) from None
