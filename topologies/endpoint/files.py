@@ -15,6 +15,7 @@ from topologies.stack.endpoint_entry import CHECK_PORT, Listener
 FOLDER = "/config/endpoint"
 CA_FILE = "/config/data/ca.crt"
 PASSWORD_FILE = "/config/data/monitor.password"  # noqa: S105 - a path
+ADMIN_PASSWORD_FILE = "/config/data/admin.password"  # noqa: S105 - a path
 SOCKETS = "unix@/tmp"
 MAX_SENTINELS = 7
 
@@ -147,6 +148,8 @@ def _settings(plan: Plan, wait_seconds: float) -> dict[str, object]:
         "min_replicas": spec.replication.min_replicas_to_write,
         "max_lag_seconds": spec.replication.max_lag_seconds,
         "password_file": PASSWORD_FILE,
+        "admin_password_file": ADMIN_PASSWORD_FILE,
+        "has_password_login": spec.password_only_login or spec.passwordless_login,
         "runtime_api": f"{SOCKETS}/runtime-api",
         **({"ca_file": CA_FILE} if spec.tls.is_on else {}),
         "servers": {server.address: described(server) for server in _servers(plan)},

@@ -5,17 +5,19 @@
 
 local folder = ...
 local routing = dofile(folder .. "/routing.lua")
+local Startup = dofile(folder .. "/startup.lua")
 local trust = dofile(folder .. "/trust.lua")
 local Watch = dofile(folder .. "/watch.lua")
 
 local TICK_MS = 20
 local POLL_SECONDS = 0.25 -- while there is a primary; else every tick
+local STARTUP_POLL_MS = 50
 local RELOAD_SECONDS = 1
-local ATTACH_SECONDS = 3 -- a new primary gets connections when it accepts writes, or after this time
+local ATTACH_SECONDS = 3 -- a promoted primary gets connections when it accepts writes, or after this time
 local READER_GRACE_SECONDS = 1 -- a replica that only changes its primary keeps its connections
 local CONNECT_SECONDS = 1.6 -- `timeout connect`, and a margin
 local RESERVED_CLIENTS = 32 -- of each node, for operators, replicas and sentinels; and of HAProxy, to answer that it is full
-local INFO = { "INFO", "clients", "replication", "persistence" }
+local INFO = { "INFO", "server", "clients", "replication", "persistence" }
 
 local settings, settings_text, password
 local nodes, sentinels = {}, {} -- watches by address
@@ -76,8 +78,12 @@ local function choose_writer(primary, now)
         return nil
     end
     if route.candidate ~= primary then route.candidate, route.candidate_since = primary, now end
-    local is_ready = route.writer == primary or routing.accepts_writes(primary.info, settings.min_replicas)
-    return (is_ready or now - route.candidate_since > ATTACH_SECONDS) and primary or nil
+    if route.writer == primary then return primary end
+    if primary.startup:keeps_clients_out(now) then return nil end
+    if routing.accepts_writes(primary.info, settings.min_replicas) then return primary end
+    local expects_replicas = primary.startup:is_under_way(now) or now - route.candidate_since < ATTACH_SECONDS
+    if expects_replicas then return nil end
+    return primary -- it still serves reads
 end
 
 -- Returns whether the node has no connections left. HAProxy 3.0 never closes the client's side of a session that is shut down
@@ -108,8 +114,9 @@ local function update()
     local decision = routing.decide(observe(now), settings.max_lag_seconds)
     local primary, readers = nodes[decision.primary], {}
     for _, address in ipairs(decision.replicas) do
-        nodes[address].last_readable = now
-        if nodes[address].is_answering then readers[#readers + 1] = nodes[address] end
+        local replica = nodes[address]
+        replica.last_readable = now
+        if replica.is_answering and not replica.startup:keeps_clients_out(now) then readers[#readers + 1] = replica end
     end
     if primary then primary.last_readable = now end
     route.primary, route.writer, route.readers = primary, choose_writer(primary, now), readers
@@ -150,6 +157,7 @@ end
 local function on_info(node, text)
     local before, info = node.info, routing.parse_info(text)
     node.info, node.asked, node.answered_on = info, node.sent, node.socket
+    node.startup = Startup.follow(node.startup, info, Watch.now())
     node.other_clients = math.max(0, tonumber(info.connected_clients) + tonumber(info.connected_slaves) - sessions_of(node))
     if not before or before.role ~= info.role or before.master_host ~= info.master_host then
         node.changed, last_change = Watch.now(), Watch.now()
@@ -159,13 +167,19 @@ local function on_info(node, text)
 end
 
 local function on_vote(sentinel, text)
-    local vote = text ~= "" and text or nil
+    local vote = text:match("^%S+") -- the address, without the port
     local is_news = vote ~= sentinel.vote
     -- A sentinel that is added counts from its first vote, or the majority would be lost until then.
     sentinel.vote, sentinel.is_voter = vote, sentinel.is_voter or vote ~= nil
     if not is_news then return end
     update()
     poll()
+end
+
+local function ask_for_guards(node)
+    local startup, admin_password = node.startup, read_file(settings.admin_password_file)
+    local answers = admin_password and node:ask_as("admin", admin_password, Startup.QUESTIONS)
+    if answers then startup:note_guards(answers[1], answers[2], settings.has_password_login, Watch.now()) end
 end
 
 local function start_watch(address, server)
@@ -238,6 +252,13 @@ Watch.forever(function()
         poll()
     end
     core.msleep(TICK_MS)
+end)
+
+Watch.forever(function()
+    for _, node in pairs(nodes) do
+        if node.is_answering and node.startup:keeps_clients_out(Watch.now()) then ask_for_guards(node) end
+    end
+    core.msleep(STARTUP_POLL_MS)
 end)
 
 Watch.forever(function()

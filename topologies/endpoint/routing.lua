@@ -126,19 +126,25 @@ function routing.decide(view, max_lag)
     return { primary = address, replicas = replicas }
 end
 
--- Whether a primary has the replicas without which it refuses writes. The field is missing when it needs none. One that has just
--- restarted demands more than declared, until the others have confirmed it (node/confirm.sh).
+-- Whether a primary has the replicas without which it refuses writes. The field is missing when it needs none.
 function routing.accepts_writes(info, min_replicas)
     local connected = tonumber(info.min_slaves_good_slaves)
-    return connected == nil or (min_replicas > 0 and connected >= min_replicas)
+    return connected == nil or connected >= min_replicas
 end
 
 -- The fields of a reply to INFO. `lags` has the seconds since each online replica acknowledged, by address.
+-- `has_copying_replica`: another one is in a full sync.
 function routing.parse_info(text)
     local info = { lags = {} }
     for name, value in text:gmatch("([%w_]+):([^\r\n]*)") do
-        local address, lag = value:match("^ip=([^,]+),.*state=online,.*lag=(%d+)")
-        if address then info.lags[address] = tonumber(lag) else info[name] = value end
+        local address, state, lag = value:match("^ip=([^,]+),.*state=([%w_]+),.*lag=(%d+)")
+        if not address then
+            info[name] = value
+        elseif state == "online" then
+            info.lags[address] = tonumber(lag)
+        else
+            info.has_copying_replica = true
+        end
     end
     return info
 end

@@ -14,7 +14,7 @@ local function encode(words)
     return table.concat(parts, "\r\n") .. "\r\n"
 end
 
--- A reply as text, of an array its first item; "" for null. Returns nil and the reason for an error.
+-- A reply as text, with spaces between the items of an array; "" for null. Returns nil and the reason for an error.
 local function read_reply(socket)
     local line = socket:receive("*l")
     if not line then return nil, "no answer" end
@@ -31,7 +31,7 @@ local function read_reply(socket)
         items[position] = read_reply(socket)
         if not items[position] then return nil, "no answer" end
     end
-    return items[1] or ""
+    return table.concat(items, " ")
 end
 
 function Watch.now()
@@ -66,7 +66,8 @@ function Watch:connect_and_read()
     local socket = core.tcp()
     socket:settimeout(TIMEOUT_SECONDS)
     local reply, problem, has_answered = nil, "no connection", false
-    if socket:connect(addresses[self.attempts % #addresses + 1]) and socket:send(encode({ "AUTH", "monitor", password })) then
+    self.connected_to = addresses[self.attempts % #addresses + 1]
+    if socket:connect(self.connected_to) and socket:send(encode({ "AUTH", "monitor", password })) then
         reply, problem = read_reply(socket)
     end
     if reply then self.socket, self.sent, self.pending, self.told = socket, 0, false, nil end
@@ -95,6 +96,20 @@ function Watch:ask(question)
     self.pending, self.sent = true, Watch.now()
     self.silent_since = self.silent_since or self.sent
     self.socket:send(encode(question))
+end
+
+-- Asks as another user, on a connection of its own. Returns the answers, or nil unless all were given.
+function Watch:ask_as(user, password, questions)
+    local socket, answers = core.tcp(), {}
+    socket:settimeout(TIMEOUT_SECONDS)
+    if socket:connect(self.connected_to) and socket:send(encode({ "AUTH", user, password })) and read_reply(socket) then
+        for position, question in ipairs(questions) do
+            answers[position] = socket:send(encode(question)) and read_reply(socket) or nil
+            if not answers[position] then break end
+        end
+    end
+    socket:close()
+    return #answers == #questions and answers or nil
 end
 
 -- Name the connection, for CLIENT LIST.
