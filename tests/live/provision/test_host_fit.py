@@ -8,6 +8,7 @@ import pytest
 from tests.live.following import follow
 from tests.live.ledger import fill, lost
 from tests.smoke.checks import assert_verified
+from topologies.errors import ExitCode
 from topologies.remedies import Remedy
 
 
@@ -71,3 +72,23 @@ def test_the_life_of_a_data_folder(make, disk):
 
     stack.script("down", "--data", "delete").ok()
     assert {file.name: file.read_text() for file in disk.iterdir()} == {"notes.txt": "mine"}
+
+
+def test_a_disk_that_is_not_mounted_is_named_while_the_stack_is_down(make, disk):
+    stack = make({"topology": "standalone", "data": {"folder": str(disk), "on_destroy": "keep"}})
+    written, away = fill(stack.access(), "before"), disk.with_name("away")
+    stack.script("down").ok()
+
+    disk.rename(away)
+    disk.mkdir()  # the bare mount point
+    refusal = stack.script("up").failed(ExitCode.MISSED).says(str(disk), "mount that disk")
+    stack.script("recover").failed(ExitCode.MISSED).says(str(disk), "mount that disk")
+    assert not any(disk.iterdir())
+    away.rename(disk)
+    follow(Remedy.UP, refusal, stack.env).ok()
+    assert not lost(stack.access(), written)
+
+    disk.rename(away)  # under the running node, and without a mount point
+    stack.script("down").ok()
+    stack.script("down", "--data", "delete").ok().says(str(disk), "not mounted")
+    assert not stack.volumes()

@@ -28,10 +28,11 @@ from topologies.docker.containers.container_description import (
 )
 from topologies.docker.images.provide import provide_image
 from topologies.errors import CheckFailed
+from topologies.remedies import by_hand
 
 __all__ = [
     "DEFAULT_NETWORK", "IMAGE_VOLUME", "LOG_OPTIONS", "MIB", "NOBODY", "NO_NETWORK", "NO_NEW_PRIVILEGES", "ROOT", "TEMPORARY",
-    "ContainerDescription", "ContainerFailed", "HealthCheck", "Mount", "Port", "api_config", "create_container",
+    "ContainerDescription", "ContainerFailed", "FolderMissing", "HealthCheck", "Mount", "Port", "api_config", "create_container",
     "remove_container", "run_command", "run_container", "start_container", "temporary_container",
 ]  # fmt: skip
 
@@ -42,17 +43,40 @@ class ContainerFailed(CheckFailed):
     """The program in a container exited with an error. The message is what it wrote to stderr."""
 
 
+class FolderMissing(CheckFailed):
+    """A volume of the container is a folder that the Docker host lacks, usually because its disk is not mounted."""
+
+
+@contextlib.contextmanager
+def _naming_missing_folders(client: Any, description: ContainerDescription) -> Iterator[None]:
+    """Raise FolderMissing in place of Docker's error. Docker mounts volumes to create, to start and to copy files."""
+    try:
+        yield
+    except APIError as error:
+        reason = str(error).lower()
+        if "mount" not in reason or not ("no such file" in reason or "does not exist" in reason):
+            raise
+        mounted = {mount.source for mount in description.mounts}
+        volumes = [volume for volume in client.api.volumes().get("Volumes") or () if volume["Name"] in mounted]
+        devices = [(volume.get("Options") or {}).get("device") for volume in volumes]
+        folders = sorted(filter(None, devices))
+        if not folders:
+            raise
+        raise FolderMissing(f"the Docker host lacks the folder {' or '.join(folders)}", by_hand("mount that disk")) from None
+
+
 def create_container(client: Any, description: ContainerDescription) -> Container:
     """Create a container without starting it. A missing image is built or pulled.
 
-    Raises docker's APIError, or Unreachable for the image, as all functions here do.
+    Raises docker's APIError, FolderMissing, or Unreachable for the image, as all functions here do.
     """
     create = partial(client.api.create_container_from_config, api_config(description), description.name)
-    try:
-        created = create()
-    except NotFound:
-        provide_image(client, description.image)
-        created = create()
+    with _naming_missing_folders(client, description):
+        try:
+            created = create()
+        except NotFound:
+            provide_image(client, description.image)
+            created = create()
     log.debug("created container %.12s of %s with labels %s", created["Id"], description.image, description.labels)
     container: Container = client.containers.get(created["Id"])
     return container
@@ -62,7 +86,8 @@ def start_container(client: Any, description: ContainerDescription) -> Container
     """Create and start a container. It is removed if it fails to start."""
     container = create_container(client, description)
     try:
-        container.start()
+        with _naming_missing_folders(client, description):
+            container.start()
     except BaseException:
         remove_container(container)
         raise
@@ -86,7 +111,8 @@ def temporary_container(client: Any, description: ContainerDescription) -> Itera
     """Create a container without starting it, and remove it on exit."""
     container = create_container(client, description)
     try:
-        yield container
+        with _naming_missing_folders(client, description):
+            yield container
     finally:
         remove_container(container)
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 import docker
 from docker.errors import DockerException
 
+from topologies.docker.containers.container import FolderMissing
 from topologies.docker.engine.docker_client import clients_or_errors
 from topologies.docker.state.state_on_host import StateOnHost
 from topologies.errors import CheckFailed, InvalidInput, ToolkitError, Unreachable
@@ -48,7 +49,11 @@ class StateGuard:
         return cls(stack.home, stack.name, owner or stack.owner, answering_engines(present))
 
     def require_current(self, change: str = "") -> Generation:
-        """Raise OlderState if the state is outdated; otherwise return the generation for an update that deploys `change`."""
+        """Raise OlderState if the state is outdated; otherwise return the generation for an update that deploys `change`.
+
+        A copy on a disk that is not mounted does not count. `up` refuses such a stack itself, and `down` must work if the disk
+        is lost for good.
+        """
         hosts, copies, local = self._look()
         if not self._is_older(hosts, copies, local):
             return local.generation.following([copy.generation for copy in copies], change)
@@ -62,9 +67,12 @@ class StateGuard:
     def catch_up(self) -> StateCopy | None:
         """Replace an outdated state with the newest copy. Returns that copy, or None if the state is current.
 
-        Raises OlderState if there is no copy, or the newest has revoked passwords.
+        Raises OlderState if there is no copy, or the newest has revoked passwords, and FolderMissing if a copy cannot be read.
         """
         hosts, copies, local = self._look()
+        for host in hosts:
+            if host.missing_folder:
+                raise host.missing_folder
         if not self._is_older(hosts, copies, local):
             return None
         newest = self._newest(hosts, copies)
@@ -98,7 +106,10 @@ class StateGuard:
         """Write the state to a data volume on each host, where it survives `down`."""
         hosts, _, local = self._look()
         for host in hosts:
-            host.write(local, beside_data=True)
+            try:
+                host.write(local, beside_data=True)
+            except FolderMissing as error:
+                print(f"warning: stack {self._stack} has no copy of its state beside its data: {error!s}", file=sys.stderr)
 
     def _look(self) -> tuple[list[StateOnHost], list[StateCopy], StateCopy]:
         """Return the hosts, their copies (oldest first) and the local state.

@@ -14,7 +14,7 @@ import docker
 from docker.models.containers import Container
 
 from topologies.docker.containers import owned_objects
-from topologies.docker.containers.container import ContainerDescription, Mount, temporary_container
+from topologies.docker.containers.container import ContainerDescription, FolderMissing, Mount, temporary_container
 from topologies.docker.volumes.copy_to_volume import VOLUME_WRITER, archive
 from topologies.docker.volumes.volume_files import read_from
 from topologies.plan.config_files import CONFIG
@@ -28,7 +28,7 @@ ROOT_ONLY = 0o400
 
 
 class StateOnHost:
-    """The state copy and the ACL file on one host. Reads are cached."""
+    """The state copy and the ACL file on one host. Reads are cached. `missing_folder` is why a read found no volume."""
 
     def __init__(self, client: docker.DockerClient, stack: str, owner: str) -> None:
         self._client, self._stack = client, stack
@@ -38,6 +38,7 @@ class StateOnHost:
         self._config = next((volume["Name"] for volume in volumes if volume["Name"] == f"redis-{stack}-config"), None)
         self._data = min((volume["Name"] for volume in volumes if _holds_data(volume)), default=None)
         self.has_nodes = any(map(_holds_data, self._containers))
+        self.missing_folder: FolderMissing | None = None
 
     @cached_property
     def copy(self) -> StateCopy | None:
@@ -62,8 +63,13 @@ class StateOnHost:
     def _read(self, volume: str | None, path: str) -> str | None:
         if volume is None or not (self._containers or self._image):
             return None
-        with self._mounted(volume) as container:
-            return read_from(container, path, CONFIG)
+        try:
+            with self._mounted(volume) as container:
+                return read_from(container, path, CONFIG)
+        except FolderMissing as error:
+            log.info("the copy of the state of stack %s cannot be read: %s", self._stack, error)
+            self.missing_folder = error
+            return None
 
     @cached_property
     def _image(self) -> str:

@@ -7,10 +7,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from docker.errors import APIError
-
 from topologies.docker.containers import owned_objects
-from topologies.docker.containers.container import ROOT, ContainerDescription, Mount, run_container
+from topologies.docker.containers.container import ROOT, ContainerDescription, FolderMissing, Mount, run_container
 from topologies.docker.engine.docker_client import docker_client
 from topologies.docker.engine.virtual_machine import runs_in_vm
 from topologies.docker.images.image_facts import NO_STACK
@@ -25,12 +23,6 @@ IN_A_CONTAINER = Path("/.dockerenv")
 def bind_options(folder: str) -> dict[str, str]:
     """The options of a volume that is a folder. Unlike a bind mount, it fails to mount while the folder is missing."""
     return {"type": "none", "o": "bind", "device": folder}
-
-
-def is_missing_folder(error: Exception) -> bool:
-    """Whether Docker could not mount such a volume."""
-    reason = str(error).lower()
-    return isinstance(error, APIError) and "mount" in reason and ("no such file" in reason or "does not exist" in reason)
 
 
 def run_in_folder(client: Any, image: str, folder: str, script: str, *arguments: str) -> str | None:
@@ -48,10 +40,8 @@ def run_in_folder(client: Any, image: str, folder: str, script: str, *arguments:
     )
     try:
         return run_container(client, description).decode(errors="replace")
-    except APIError as error:
-        if is_missing_folder(error):
-            return None
-        raise
+    except FolderMissing:
+        return None
     finally:
         volume.remove()
 

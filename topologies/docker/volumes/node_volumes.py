@@ -9,10 +9,9 @@ from typing import Any
 from docker.errors import DockerException, NotFound
 
 from topologies.docker.containers import owned_objects
-from topologies.docker.containers.container import ContainerDescription, Mount, run_container
+from topologies.docker.containers.container import ContainerDescription, FolderMissing, Mount, run_container
 from topologies.docker.containers.node_containers import DATA, WAITS_FOR_A_PERSON, run_script
 from topologies.docker.engine.stack_engines import StackEngines
-from topologies.docker.volumes.host_folders import is_missing_folder
 from topologies.docker.volumes.volume_files import VOLUME_READER
 from topologies.errors import ToolkitError
 from topologies.stack.inventory import Inventory, NodeEntry
@@ -75,10 +74,10 @@ def read_volumes(inventory: Inventory, nodes: Iterable[NodeEntry]) -> dict[str, 
             return node.name, None
         try:
             return node.name, _read_files(engine, inventory, node)
+        except FolderMissing:
+            return node.name, Volume(is_unmounted=True)
         except (ToolkitError, DockerException, OSError) as error:
             log.info("the volume of %s cannot be read: %s", node.name, error)
-            if is_missing_folder(error):
-                return node.name, Volume(is_unmounted=True)
             return node.name, Volume(free_bytes=0 if NO_SPACE in str(error).lower() else None)  # Docker itself needs room
 
     with ThreadPoolExecutor(_AT_ONCE) as pool:

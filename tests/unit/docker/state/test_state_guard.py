@@ -15,6 +15,7 @@ from topologies.stack.state_resources import resources_in
 
 class Host:
     has_nodes = True
+    missing_folder = None
 
     def __init__(self, state, accepts="first"):
         self.copy = state and StateCopy.unpack(StateCopy.of(state, "shop").pack(), "shop")
