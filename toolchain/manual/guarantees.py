@@ -10,7 +10,7 @@ from topologies.endpoint.bounds import NOTICE_SECONDS, cut_off_seconds
 from topologies.paths import PROJECT_FOLDER
 from topologies.plan.objectives_view import kinds
 from topologies.spec.default_objectives import OTHERS_SECONDS, REDUNDANCY_SECONDS, objectives_of, policy_of
-from topologies.spec.failover_time import SLACK, FaultKind
+from topologies.spec.failover_time import SLACK, FaultKind, cluster_recovery_bound
 from topologies.spec.failure_policy import REPLICATION_IN_FLIGHT
 from topologies.spec.fields.stack import Spec
 
@@ -99,6 +99,7 @@ def page() -> str:
     standalones = {name: spec("standalone", persistence=fields) for name, fields in PERSISTENCE.items()}
     own_faults: tuple[FaultKind, ...] = ("stop", "restart", "power-loss")
     sentinel, cluster = STACKS["sentinel"], STACKS["cluster"]
+    recovery = cluster_recovery_bound(cluster.cluster.node_timeout_seconds)
     return Template(TEMPLATE.read_text()).substitute(
         faults=table(["fault", "what happens"], ([f"`{kind}`", FAULTS[kind]] for kind in get_args(FaultKind))),
         lost=table(["fault", *STACKS], ([f"`{kind}`", *(lost(stack, kind) for stack in STACKS.values())] for kind in faults)),
@@ -114,6 +115,8 @@ def page() -> str:
         sentinel_hang=formula(sentinel, "hang"),
         cluster_crash=formula(cluster, "crash"),
         valkey_crash=unavailable(spec("cluster", engine={"name": "valkey", "version": "9.1"}), "crash"),
+        cluster_recovery=seconds(recovery.with_slack),
+        cluster_recovery_formula=recovery.formula,
         sentinel_replicas=sentinel.replica_count,
         cluster_replicas=cluster.replica_count,
         endpoint_notice=seconds(NOTICE_SECONDS),

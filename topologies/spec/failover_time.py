@@ -36,6 +36,8 @@ SLACK = 0.10
 """Share added to every upper bound: timers of clients and servers do not tick together."""
 RANDOM_DELAY = 0.5
 """Cluster: a replica waits a fixed and a random part, up to this each, before it asks for votes."""
+MOST_REJOIN_DELAY = 5.0
+"""Cluster: a primary that reaches the majority again refuses writes for one more node timeout, and at most this long."""
 SENTINEL_KILL_EXTRA = 2.3
 SENTINEL_HANG_EXTRA = 3.3
 
@@ -93,6 +95,16 @@ def failover_bound(timing: Timing, kind: FaultKind) -> Bound | None:
         extra = SENTINEL_KILL_EXTRA if kind == "crash" else SENTINEL_HANG_EXTRA
         return Bound(timing.down_after, timing.down_after + extra, f"down-after + {extra} s")
     return None
+
+
+def cluster_recovery_bound(node_timeout: float) -> Bound:
+    """How long writes may stay away after the network between all nodes of a cluster has returned.
+
+    With node timeout NT, links return within NT / 2. The first nodes that meet agree that all others have failed. A primary keeps
+    that flag for 2 NT unless its replica is elected, loses it with its next pong up to NT / 2 later, and then waits to rejoin.
+    """
+    high = 3 * node_timeout + min(node_timeout, MOST_REJOIN_DELAY)
+    return Bound(0, high, f"4 × node timeout, and at most 3 × node timeout + {MOST_REJOIN_DELAY:g} s")
 
 
 def writable_when_isolated(lag_seconds: float | None, timing: Timing) -> float | None:

@@ -20,6 +20,7 @@ from topologies.drills.faults.network import CHAIN_IN, Partition
 from topologies.servers.application_client import application_client
 from topologies.servers.node_connections import Fleet, node_client
 from topologies.servers.timeouts import Timeouts
+from topologies.spec.failover_time import cluster_recovery_bound
 from topologies.spec.failure_policy import REPLICATION_IN_FLIGHT
 
 pytestmark = pytest.mark.timed
@@ -27,8 +28,6 @@ KEY = "{b}"
 """In the first shard of a cluster."""
 PATIENT = Timeouts(1.0, 600.0)
 RETURN_SECONDS = 5.0
-REJOIN_SECONDS = 5.0
-"""A primary of a cluster that was cut off refuses writes for a node timeout after it has reached the majority again."""
 LAG_LIMIT = {"min_replicas_to_write": 1, "max_lag_seconds": 5}
 MAY_SLEEP = {"parameters": {"enable-debug-command": "yes"}}
 VALKEY, OLDEST = {"name": "valkey", "version": "9.1"}, {"name": "redis", "version": "7.0"}
@@ -199,6 +198,7 @@ def test_a_primary_that_wakes_before_its_failover_stays_and_loses_nothing(create
         case(30, topology="replication", replication=LAG_LIMIT),
         case(100, topology="replication", replication=LAG_LIMIT, engine=OLDEST),
         case(30, topology="cluster"),
+        case(70, topology="cluster"),
         case(100, topology="cluster", replication=LAG_LIMIT),
     ],
 )
@@ -221,7 +221,10 @@ def test_writes_return_soon_after_the_network(create, seconds, spec):
     healthy = time.monotonic() - returned
     time.sleep(RETURN_SECONDS)  # a needless failover would come now
     print(f"writes after {writer.steady_after(returned):.1f} s, ok after {healthy:.1f} s, lost: {writer.lost_seconds():.2f} s")
-    assert writer.steady_after(returned) <= RETURN_SECONDS + (REJOIN_SECONDS if spec["topology"] == "cluster" else 0)
+    if cluster := stack.inventory.cluster:
+        assert writer.steady_after(returned) <= cluster_recovery_bound(cluster.node_timeout_ms / 1000).with_slack
+    else:
+        assert writer.steady_after(returned) <= RETURN_SECONDS
 
 
 @pytest.mark.full
