@@ -1,6 +1,5 @@
 """Notices a renamed spec file. A stack is named after its file, so `up` would create an empty stack beside the old one."""
 
-import os
 from pathlib import Path
 
 from topologies.errors import ToolkitError
@@ -16,23 +15,25 @@ def confirm_second_stack(new: SpecStack, file: Path, yes: bool) -> None:
     """Before a new stack is created from `file`, name the stacks whose spec it may have been. Raises Declined."""
     if new.config.file.exists() or not file.is_file():
         return
-    folders = (file.resolve().parent, Path.cwd())
     lines = [
         f"up: the spec of stack {old}, {old.spec_file()}, is gone. "
         + str(Remedy.UP(old, str(file), when="To go on with that stack and its data"))
         for old in new.project.stacks()
-        if old.name != new.name and _has_lost_spec(old, folders) and _may_have_data(old)
+        if old.name != new.name and _has_lost_spec(old) and _may_have_data(old)
     ]
     if lines and not new.home.exists():
         confirm("\n".join([*lines, f"up: this creates a second, empty stack, {new}"]), "Create it?", yes)
 
 
-def _has_lost_spec(stack: SpecStack, folders: tuple[Path, ...]) -> bool:
+def _has_lost_spec(stack: SpecStack) -> bool:
+    """Any folder counts, because the spec may have been moved, or its folder renamed."""
     try:
-        spec = stack.spec_file()
-    except ToolkitError:  # its own commands report its damaged configuration
+        stack.spec_file().stat()
+    except (FileNotFoundError, NotADirectoryError):
+        return True
+    except (OSError, ToolkitError):  # its own commands report a private folder, or a damaged configuration
         return False
-    return any(map(spec.is_relative_to, folders)) and not os.path.exists(spec)  # noqa: PTH110 - Path.exists may raise
+    return False
 
 
 def _may_have_data(stack: SpecStack) -> bool:
