@@ -2,7 +2,6 @@
 once."""
 
 import contextlib
-import getpass
 import logging
 import os
 import socket
@@ -21,6 +20,7 @@ from topologies.stack.inventory import Access
 from topologies.stack.lock import DRILL
 from topologies.stack.runs import is_alive
 from topologies.stack.stack import locks_of
+from topologies.util.user_name import user_name
 
 CONFLICT = 409
 
@@ -42,7 +42,7 @@ def drill_lock(access: Access, drill: str) -> Iterator[None]:
 def load_lock(containers: StackContainers, drill: str) -> Iterator[None]:
     """Keep other drills and benchmarks out. Raises Busy with who holds the lock, since when, and what to do if that is dead."""
     stack = containers.inventory.stack
-    holder = f"{drill}, by {getpass.getuser()} on {socket.gethostname()} (process {os.getpid()})"
+    holder = f"{drill}, by {user_name()} on {socket.gethostname()} (process {os.getpid()})"
     since = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     labels = {**owned_objects.labels(PURPOSE, stack), HOLDER: f"{holder}, since {since}"}
     lock = ContainerDescription(image=HELPER_IMAGE, command=["true"], name=lock_name(stack), labels=labels)

@@ -7,7 +7,6 @@ on a full node too (`allow-oom`), because that is when slots have to move.
 """
 
 import contextlib
-import getpass
 import json
 import os
 import secrets
@@ -30,6 +29,7 @@ from topologies.servers.server_connection import Refused
 from topologies.stack.inventory import Access, Inventory
 from topologies.stack.runs import is_dead, this_run
 from topologies.util import real_time as time
+from topologies.util.user_name import user_name
 from topologies.util.waiting import Deadline
 
 LEASE_SECONDS = 10.0
@@ -150,7 +150,7 @@ class Journal:
         self._half_moved: dict[int, Move] = {}
         self._fields: dict[str, str] = {}
         self._renewed: float | None = None
-        self.holder = f"{getpass.getuser()} on {socket.gethostname()} (process {os.getpid()})"
+        self.holder = f"{user_name()} on {socket.gethostname()} (process {os.getpid()})"
 
     def start_at(self, observation: Observation) -> None:
         """Send the next journal command to a primary that serves keys, if any. A blank one cannot say where the journal is."""
