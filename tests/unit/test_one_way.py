@@ -15,6 +15,7 @@ RULES = {
             "docker/containers/container.py",
             "docker/containers/container_description.py",
             "docker/images/image_build.py",  # container.py needs it for missing images
+            "docker/engine/api_process.py",  # it gets the description as JSON
             "provision/resources/container_resource.py",
             "docker/containers/node_containers.py",  # a temporary replica is a copy of a node's container
             "provision/resources/config_volume.py",  # the carrier never starts

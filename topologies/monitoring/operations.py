@@ -10,7 +10,7 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_cli import exec_command
 from topologies.monitoring import image
 from topologies.stack.inventory import Inventory
 
@@ -26,7 +26,7 @@ class OperationMarker:
 
     def __init__(self, stack: str, operation: str) -> None:
         self._operation = {"stack": stack, "operation": operation}
-        command = [*docker_command(), "exec", "--interactive", image.CONTAINER, "sh", "-c", KEEP_MARKER]
+        command = [*exec_command(image.CONTAINER), "sh", "-c", KEEP_MARKER]
         silent = subprocess.DEVNULL
         self._keeper: subprocess.Popen[bytes] | None = None
         with suppress(OSError):

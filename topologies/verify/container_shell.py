@@ -9,7 +9,7 @@ from typing import Any
 
 from testinfra.backend.docker import DockerBackend
 
-from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_cli import exec_command
 from topologies.docker.engine.docker_client import SSH, address_of
 
 COMMAND_SECONDS = 60
@@ -30,7 +30,7 @@ class ContainerShell(DockerBackend):  # type: ignore[misc]
 
     def __init__(self, container: str, engine: str) -> None:
         super().__init__(container)
-        self._command = [*docker_command(engine), "exec", "--interactive", container, "/bin/sh"]
+        self._command = [*exec_command(container, engine), "/bin/sh"]
         self._engine = address_of(engine)
         self._shell: subprocess.Popen[bytes] | None = None
 
@@ -49,6 +49,11 @@ class ContainerShell(DockerBackend):  # type: ignore[misc]
             return self.result(int(code), script.encode(), output, errors)
         self.close()
         return self.result(1, script.encode(), b"", answer or b"the shell in the container has ended")
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the shell has answered the last command."""
+        return self._shell is not None
 
     def close(self) -> None:
         """End the shell in the container, which ends with its input."""

@@ -1,9 +1,11 @@
-"""Isolates the Docker CLI and Pulumi's provider from the Docker variables in the user's shell."""
+"""Commands that talk to containers: the Docker CLI, isolated from the Docker variables in the user's shell, or its stand-in."""
 
 import os
+import shutil
+import sys
 from collections.abc import Iterable
 
-from topologies.docker.engine.docker_client import address_of, endpoint_of, is_local, relayed
+from topologies.docker.engine.docker_client import SSH, address_of, endpoint_of, is_local, relayed
 from topologies.docker.engine.docker_context import DEFAULT_CONTEXT, context_endpoint, is_same_address
 from topologies.docker.engine.http_proxy import bypass_proxy_for_engine
 from topologies.errors import InvalidInput
@@ -26,6 +28,24 @@ def docker_command(host: str = LOCAL_HOST) -> list[str]:
     unset = [word for name in sorted(os.environ) if name.startswith("DOCKER_") and name not in kept for word in ("-u", name)]
     tls = [f"{name}={value}" for name, value in endpoint.variables.items() if name in KEPT_FOR_TCP]
     return [*(("env", *unset, *tls) if unset or tls else ()), "docker", "--host", address]
+
+
+def has_docker_command() -> bool:
+    return shutil.which("docker") is not None
+
+
+def stand_in_command(host: str = LOCAL_HOST) -> list[str]:
+    """Return the argv prefix of `api_process.py`. It needs no `docker` command, but takes several times as long to start."""
+    address = address_of(host)
+    engine = relayed(address) if address.startswith(SSH) else host
+    return [sys.executable, "-P", "-m", "topologies.docker.engine.api_process", engine]
+
+
+def exec_command(container: str, host: str = LOCAL_HOST) -> list[str]:
+    """Return the argv prefix that runs a program in a running container, with its input and output."""
+    if has_docker_command():
+        return [*docker_command(host), "exec", "--interactive", container]
+    return [*stand_in_command(host), "exec", container]
 
 
 def require_no_other_context(hosts: Iterable[str]) -> None:

@@ -3,7 +3,7 @@
 import subprocess
 from collections.abc import Mapping
 
-from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_cli import exec_command
 from topologies.docker.engine.virtual_machine import runs_in_vm
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory
@@ -59,7 +59,8 @@ def read_kernel(container: str, engine: str = LOCAL_HOST) -> dict[str, str]:
     """The settings by file, read in a container of an engine; empty when that fails."""
     try:
         answer = subprocess.run(
-            [*docker_command(engine), "exec", container, "sh", "-c", READ_KERNEL],
+            [*exec_command(container, engine), "sh", "-c", READ_KERNEL],
+            stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
             timeout=READ_SECONDS,

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from topologies.docker.containers import owned_objects
 from topologies.docker.containers.container import ContainerDescription, Mount, run_command
-from topologies.docker.engine.docker_cli import docker_command
+from topologies.docker.engine.docker_cli import exec_command
 from topologies.drills.faults.containers import HELPER_IMAGE, PURPOSE
 from topologies.spec.host_names import LOCAL_HOST
 from topologies.stack.inventory import Inventory, NodeEntry
@@ -68,7 +68,7 @@ class StartedContainer:
     engine: str = LOCAL_HOST
 
     def command(self) -> list[str]:
-        return [*docker_command(self.engine), "exec", "--interactive", self.name, "python3", "-c"]
+        return [*exec_command(self.name, self.engine), "python3", "-c"]
 
 
 def client_container(
