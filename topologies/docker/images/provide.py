@@ -16,7 +16,7 @@ from docker.utils import parse_repository_tag
 from urllib3.exceptions import HTTPError
 
 from topologies.docker.engine.docker_client import address_of, docker_client, is_without_engine
-from topologies.docker.images import image_build
+from topologies.docker.images import image_build, image_cache
 from topologies.docker.images.downloads import carry_over, is_unanswered, with_retries, without_logins
 from topologies.docker.images.image_recipes import BASE_REPOSITORY, Recipe, recipe_of
 from topologies.errors import Unreachable
@@ -49,11 +49,16 @@ def provide_image(client: Any, image: str, report: Report = to_stderr) -> None:
         return
     with _one_build_at_a_time(image):
         if not inspect_image(client, image):
-            built = _build(client, image, recipe, report)
-            if inspect_image(client, image):  # a concurrent build finished first, and nodes may already use its image
-                client.api.remove_image(built)
-            else:
-                client.api.tag(built, *image.split(":"))
+            image_cache.load_cached(client, image, report)
+        if inspect_image(client, image):
+            return
+        built = _build(client, image, recipe, report)
+        if inspect_image(client, image):  # a concurrent build finished first, and nodes may already use its image
+            client.api.remove_image(built)
+        else:
+            client.api.tag(built, *image.split(":"))
+        if recipe.packages:  # a base is needed only to build
+            image_cache.store(client, image, report)
 
 
 def renew_image(client: Any, image: str, report: Report = to_stderr) -> None:
